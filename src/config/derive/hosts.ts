@@ -37,7 +37,14 @@ import { findMainFile } from '../../programs/common/syntax.ts';
 import { findHostFile, type HostFile, listLines } from '../hosts/folder.ts';
 import { type BootCommand, CONNTRACKD_CONF, type Host, listRuleTexts } from '../hosts/host.ts';
 import { listControllingUnits, listForeignUnits, listServerUnits } from '../hosts/jobs.ts';
-import { DEVICE_NAME, findVlanId, type HostInterface, type HostRoute, isLocalInterface } from '../hosts/network.ts';
+import {
+  DEVICE_NAME,
+  findVlanId,
+  type HostInterface,
+  type HostRoute,
+  isLocalInterface,
+  NIC_NAME,
+} from '../hosts/network.ts';
 import type { HostObstacle } from '../hosts/program-units.ts';
 import { precedesNetwork } from '../hosts/services.ts';
 import { loadsBridgeFilter, setsOnlyBridgeFilter } from '../hosts/sysctls.ts';
@@ -230,7 +237,7 @@ function listInterfaceCommands(
     context.notes.warn(undefined, `${link.dev} of ${node.name}: it has no address in a network of the lab`);
     return [];
   }
-  if (!wired && /^(eth|en[ops]|em|bond)\d/.test(link.dev))
+  if (!wired && NIC_NAME.test(link.dev))
     context.notes.omit({ file: link.file.path, line: 1 }, `no file connects ${link.dev} of ${node.name} to a network`);
   const name = wired?.name ?? link.dev;
   noteJoinedDevice(link, name, node, context);

@@ -49,8 +49,8 @@ import {
   isKnownTo,
   listAllAnnouncedAddresses,
   listBoundAddresses,
-  listFileLinks,
   listLoneVips,
+  listNicSubnets,
   listReplacedVips,
   listRoutedVips,
   listSpreadVips,
@@ -146,13 +146,15 @@ function noteInventedVip(context: DeriveContext): void {
 
 /** Notes the VIPs in the subnet of an interface that a routing file configures and the lab lacks, so the daemon has no route to them. */
 function noteMissingLinks(lab: Lab, context: DeriveContext): void {
-  const missingLinks = context.cluster.directors.flatMap(({ name, routing }) => {
+  const { directors } = context.cluster;
+  const missingLinks = directors.flatMap(({ name, routing }) => {
+    if (!routing || context.hosts.has(name)) return [];
     const devices = getLinks(getNode(lab, name)).map((link) => link.name);
-    return routing && !context.hosts.has(name)
-      ? listFileLinks(routing).filter(({ device }) => !devices.includes(device))
-      : [];
+    return listNicSubnets(routing).filter(({ device }) => !devices.includes(device));
   });
-  for (const vip of listAnycastVips(context)) {
+  const networks = directors.flatMap(({ routing }) => routing?.hints.prefixes.map(({ network }) => network) ?? []);
+  const hasHostRoute = ({ text, family }: Address) => networks.includes(`${text}/${getHostPrefix(family)}`);
+  for (const vip of listAnycastVips(context).filter((one) => !hasHostRoute(one))) {
     const link = missingLinks.find((subnet) => subnetContains(subnet, vip));
     if (!link) continue;
     context.notes.invent(undefined, {
@@ -192,7 +194,7 @@ function listLinkSampleGaps(context: DeriveContext) {
   ];
   const samples = directors.flatMap(({ name, routing }) => {
     const { prefixes = [], ospfLinks = [] } = routing?.hints ?? {};
-    const inFile = routing ? listFileLinks(routing).map(({ address }) => address.text) : [];
+    const inFile = routing ? listNicSubnets(routing).map(({ address }) => address.text) : [];
     const own = [...getNodeAddresses(getNode(context, name)), ...inFile];
     return prefixes
       .filter(({ network, isRange }) => !isRange || ospfLinks.some((link) => link.network === network))
@@ -393,13 +395,14 @@ function noteUnansweredBfd(lab: Lab, { notes }: DeriveContext): void {
 /** FRR 10.3 does not connect while BFD is down, and a director with a dynamic neighbour starts BFD only once it is connected. */
 function noteBfdDeadlock(lab: Lab, { notes }: DeriveContext): void {
   const sessions = (lab.bgp ?? []).flatMap(({ bfd, sessions = [] }) => (bfd ? sessions : []));
-  if (!sessions.some(({ isDynamic }) => isDynamic)) return;
+  if (!sessions.some(({ isDynamic, router }) => isDynamic && !getNode(lab, router).routing)) return;
   notes.invent(undefined, {
     kind: 'setting',
     description:
-      "the lab's router, which waits for BFD before it connects again, while `bgp listen range` waits for that connection",
+      "the lab's router, which waits for BFD before it connects again, while a director with a range of neighbours waits for that connection",
     remedy: 'to test with this router, name it in a `neighbor` statement',
     mayFail: 'cluster',
+    followsFault: true,
   });
 }
 

@@ -26,7 +26,6 @@ import {
   describeLocalSpeaker,
   isHostRoute,
   type LineRemark,
-  LOOPBACK,
   listUnmatched,
   type RoutingHints,
   type RoutingProtocol,
@@ -40,7 +39,7 @@ import { createEmptyConfig } from '../../programs/keepalived/read-director.ts';
 import type { RoutingProgram } from '../../programs/program.ts';
 import { listValues, selectHostFiles } from '../hosts/folder.ts';
 import { type Host, listHostAddresses, listLoopbackAssignments } from '../hosts/host.ts';
-import { DEVICE_NAME, isLocalInterface, readLooseInterfaces } from '../hosts/network.ts';
+import { DEVICE_NAME, isLocalInterface, NIC_NAME, readLooseInterfaces } from '../hosts/network.ts';
 import { onlyAssignsAddresses } from './address-files.ts';
 import type { DirectorSource, RoutingSource } from './cluster.ts';
 import { guessSubnet } from './subnets.ts';
@@ -376,11 +375,11 @@ function listSecondaryAddresses({ hostLinks = [] }: RoutingSource, network: Subn
   });
 }
 
-/** Lists the addresses that a routing file gives to interfaces with other hosts on them. */
-export function listFileLinks({ hints }: RoutingSource): readonly (Subnet & { readonly device: string })[] {
+/** Lists the addresses that a routing file gives to network cards. An interface with any other name may be a dummy for VIPs. */
+export function listNicSubnets({ hints }: RoutingSource): readonly (Subnet & { readonly device: string })[] {
   return hints.addresses.flatMap(({ device, address }) => {
     const subnet = parseSubnet(address);
-    return subnet && !LOOPBACK.test(device) && !isHostRoute(address) ? { ...subnet, device } : [];
+    return subnet && NIC_NAME.test(device) && !isHostRoute(address) ? { ...subnet, device } : [];
   });
 }
 
@@ -400,7 +399,7 @@ function sampleNetwork(routing: RoutingSource, { network, isRange }: AnnouncedPr
     ...(isRange ? [] : listSecondaryAddresses(routing, subnet, known)),
   ].filter((address) => !isSessionEnd(address));
   if (assigned.length > 0) return { addresses: assigned, isDoubtful: false };
-  const links = [...(routing.hostLinks ?? []).flatMap(({ addresses }) => addresses), ...listFileLinks(routing)];
+  const links = [...(routing.hostLinks ?? []).flatMap(({ addresses }) => addresses), ...listNicSubnets(routing)];
   const onLinks = links.map(({ address }) => address);
   const hasLink = [...known.sessions, ...onLinks].some((address) => subnetContains(subnet, address));
   const { first, last } = getHostRange(network);

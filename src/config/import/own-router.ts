@@ -1,10 +1,18 @@
 // The file of the router may come with those of the directors. If it fits their links, the lab's router runs it.
 
-import { isInNetwork, subnetContains } from '../../core/net/cidr.ts';
-import { listFileLinks } from './anycast.ts';
+import { isInNetwork, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
+import { LOOPBACK } from '../../programs/common/routing-hints.ts';
 import { type Cluster, findUnusedName, type RoutingSource } from './cluster.ts';
 import type { RoutedTopology } from './routing.ts';
 import type { AddressAssignment } from './segments.ts';
+
+/** Lists the addresses that a router's file gives to its links. */
+function listLinks({ hints }: RoutingSource) {
+  return hints.addresses.flatMap(({ device, address }) => {
+    const subnet = parseSubnet(address);
+    return subnet && !LOOPBACK.test(device) ? { device, subnet } : [];
+  });
+}
 
 /** Returns whether a router's file has a session with a director, or OSPF on a link to it. */
 function seeksDirector(router: RoutingSource, assignments: readonly AddressAssignment[], usesBgp: boolean): boolean {
@@ -12,8 +20,8 @@ function seeksDirector(router: RoutingSource, assignments: readonly AddressAssig
   return assignments.some(({ address }) => {
     if (usesBgp)
       return neighbours.some((one) => one.address === address.text || isInNetwork(address.text, one.address));
-    const link = listFileLinks(router).find((subnet) => subnetContains(subnet, address));
-    const addresses = link ? [{ address: link.address.text, prefix: link.prefix }] : [];
+    const link = listLinks(router).find(({ subnet }) => subnetContains(subnet, address));
+    const addresses = link ? [{ address: link.subnet.address.text, prefix: link.subnet.prefix }] : [];
     return link !== undefined && findOspfSettings({ name: link.device, addresses }, address.family) !== undefined;
   });
 }
@@ -41,12 +49,12 @@ export function fitOwnRouter({ routers = [], directors }: Cluster, topology: Rou
   const systemCount = new Set(directors.map(({ routing }) => routing?.hints.neighbours[0]?.localAs)).size;
   if (program.findMultipathLimit(tree, directors.length, systemCount) !== undefined) return undefined;
 
-  const links = listFileLinks(router);
+  const links = listLinks(router);
   const taken = [...hints.addresses, ...hints.ospfLinks].flatMap(({ device }) => device ?? []);
   const devices = new Map<string, string>();
   for (const { segment, subnet, address } of topology.router) {
-    const link = links.find((one) => subnetContains(subnet, one.address));
-    if (link && link.address.text !== address.text) return undefined;
+    const link = links.find((one) => subnetContains(subnet, one.subnet.address));
+    if (link && link.subnet.address.text !== address.text) return undefined;
     if (link) devices.set(segment.name, link.device);
   }
   if (new Set(devices.values()).size < devices.size) return undefined;

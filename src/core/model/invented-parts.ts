@@ -58,6 +58,8 @@ export type InventedPart = PartIdentity & {
   readonly settings?: readonly string[];
   /** Set if it can only keep a service from responding at all. An outage is measured after the service has responded. */
   readonly sparesOutages?: true;
+  /** Set if it can only keep a node from returning, so it explains nothing before the first fault. */
+  readonly followsFault?: true;
   /** The services in that scope whose packets never meet this part. */
   readonly unaffectedServices?: readonly string[];
   /** A link whose loss may be harmless only because of this part. No check of an outage passes while that link is cut. */

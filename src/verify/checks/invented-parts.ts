@@ -71,7 +71,9 @@ export function excuseInventedParts(
 ): CheckResult {
   if (result.verdict !== 'failed')
     return doubtAsymmetricPath(doubtBypassedCut(result, inventedParts, recording), inventedParts, recording);
-  const parts = [...(recording ? listObservedParts(recording) : []), ...inventedParts];
+  const hadFault = recording !== undefined && recording.entries('fault').length > 0;
+  const activeParts = inventedParts.filter(({ followsFault }) => !followsFault || hadFault);
+  const parts = [...(recording ? listObservedParts(recording) : []), ...activeParts];
   // The result of alike services needs an excuse for each.
   const subjects = result.unpassedServices ?? [result.subject];
   const [firstPart, ...otherParts] = subjects.map((subject) =>

@@ -93,3 +93,16 @@ it.each([
   const part = findSuspectedPart(lab, { cause: 'route', node: 'lb1', text: 'no answer', silentGateway });
   expect(part !== undefined).toBe(isGap);
 });
+
+it.each([
+  [0, 'failed'],
+  [1, 'inconclusive'],
+])('after %d faults, a failure is %s if a part may keep a node from returning', (faultCount, verdict) => {
+  const { lab } = importFixture({ 'k.conf': renderInstance(100) });
+  const part = { kind: 'setting', description: 'a router', mayFail: 'cluster', followsFault: true } as const;
+  const fault = { kind: 'fault', timeUs: 1, spec: 'kill:lb1', text: '', healed: false } as const;
+  const recording = buildRecording(lab, { entries: Array(faultCount).fill(fault) });
+  const failure = { id: 'bgp.spread', subject: 'web', step: '', expected: '', actual: '', verdict: 'failed' } as const;
+  const result = excuseInventedParts({ ...failure, evidence: [], ms: 0 }, { inventedParts: [part] }, [], { recording });
+  expect(result.verdict).toBe(verdict);
+});

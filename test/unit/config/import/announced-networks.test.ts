@@ -27,6 +27,17 @@ describe('the announced subnet of an interface that the lab lacks', () => {
     expect(listExcuses(lab)).toEqual([]);
   });
 
+  it('does not excuse a VIP that has a host route', () => {
+    const { lab } = importFixture({ 'frr.conf': links + renderBgp(' network 10.2.0.9/32') });
+    expect(listExcuses(lab)).toEqual([]);
+  });
+
+  it('keeps its VIP if the interface may be a dummy', () => {
+    const announcements = renderBgp(' network 10.2.0.0/24', ' network 203.0.113.1/32');
+    const { lab } = importFixture({ 'frr.conf': links.replace('eth1', 'svc0') + announcements });
+    expect(listVips(lab)).toEqual(['10.2.0.1', '203.0.113.1']);
+  });
+
   it('can otherwise neither fail nor pass', () => {
     const { lab } = importFixture({ 'frr.conf': links + renderBgp(' network 10.2.0.0/24') });
     expect(listExcuses(lab).join()).toContain('lack the interface eth1 whose subnet has 10.2.0.254');
