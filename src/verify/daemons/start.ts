@@ -5,6 +5,7 @@ import { listRepairCommands } from '../../cluster/daemon-repairs.ts';
 import { SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { DaemonRepairs } from '../../core/model/daemons.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { MissingFileKind } from '../../core/model/proxy.ts';
 import { shellCommand, userShellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/lab-executor.ts';
 import { readFileText, renderLines } from '../../nodes/base/node-config.ts';
@@ -124,7 +125,9 @@ export function addRepair(
   if (bindError !== undefined && repairs.bindError === undefined) return { ...repairs, bindError };
   const unmatched = listUnmatchedCertificates(repairs, errors, node).map((path) => [path, 'pem'] as const);
   if (unmatched.length > 0) return { ...repairs, files: { ...repairs.files, ...Object.fromEntries(unmatched) } };
-  const isNew = ([path]: readonly [string, unknown]) => !(path in repairs.files) && posix.dirname(path) !== '/';
+  // A relative name looks like a file in the root folder, but a machine may well have a folder such as /data.
+  const isNew = ([path, kind]: readonly [string, MissingFileKind]) =>
+    !(path in repairs.files) && (kind === 'folder' ? path : posix.dirname(path)) !== '/';
   const files = Object.entries(chooseFiles(errors, errors, lookups, repairs.files))
     .filter(isNew)
     .map(([path, guess]) => [path, guess === 'folder' ? guess : (findFileKind(path, node) ?? guess)] as const);

@@ -275,6 +275,12 @@ describe('the repair of a daemon that exits', () => {
     expect(addRepair(NO_REPAIRS, errors, parseLookups(''), node)).toBeUndefined();
   });
 
+  it('creates a missing folder at the top of the file system', () => {
+    const lookups = parseLookups('7 openat(AT_FDCWD, "/data/leases", O_RDWR|O_CREAT, 0666) = -1 ENOENT');
+    const errors = ['cannot open or create lease file /data/leases: No such file or directory'];
+    expect(addRepair(NO_REPAIRS, errors, lookups, getNode(lab, 'ns1'))?.files).toEqual({ '/data': 'folder' });
+  });
+
   it('allows an address that the node lacks', () => {
     expect(repair("error: can't bind socket: Cannot assign requested address")?.bindError).toContain('bind socket');
   });
