@@ -444,7 +444,7 @@ export function describeOmittedServices(lab: Lab, stepResults: readonly StepResu
   const isAmbiguous = listServices(lab).some(
     ({ name, vip, port }) => !names.includes(name) && endpoints.includes(formatEndpoint(vip, port)),
   );
-  const labels = isAmbiguous ? omitted.map(({ name }) => name) : endpoints;
+  const labels = isAmbiguous ? omitted.map(({ name }) => name).map(createTranslator(lab)) : endpoints;
   const subject = labels.length > MAX_NAMED_SERVICES ? pluralize(omitted.length, 'service') : formatList(labels);
   return `The faults were tested without ${subject}, which did not work before them.`;
 }

@@ -152,6 +152,18 @@ describe('the table of faults', () => {
     expect(output).toContain(`? lb1 loses power  not measured; ${text}`);
     expect(output).toMatch(/\n\nThe faults were tested without 10.40.0.100:80 and 10.40.0.100:81,[^?]*\n +When /);
   });
+
+  it('names an omitted service by its address and protocol if another has the same port', () => {
+    const udp = renderVirtualServer().replace('protocol TCP', 'protocol UDP');
+    const { lab } = importFixture({ 'a.conf': renderInstance(150) + renderVirtualServer() + udp });
+    const output = format(lab, [
+      createResult('service.responds', 'tcp80', 'passed'),
+      createResult('service.responds', 'udp80', 'failed'),
+      createResult('fault.ready', 'udp80', 'blocked'),
+      createResult('fault.effect', 'kill:lb1', 'passed'),
+    ]);
+    expect(output).toContain('The faults were tested without 10.40.0.100:80/udp,');
+  });
 });
 
 it.each([
