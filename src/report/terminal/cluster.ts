@@ -96,13 +96,25 @@ function showsRole({ file, role }: InputRole): boolean {
   return role.includes(`/${folders.at(-1)}/${basename(file)} on `);
 }
 
+/** More files than this are described together if they are installed in one folder. */
+const MAX_FILES_OF_FOLDER = 2;
+
+/** Replaces the path in a role by its folder, if the file keeps its name there. */
+function toFolderRole({ file, role }: InputRole): string {
+  const suffix = `/${basename(file)} on `;
+  return role.startsWith('/') && role.includes(suffix) ? `in ${role.replace(suffix, ' on ')}` : role;
+}
+
 /** Says what has become of the user's files, unless a path such as `lb1/keepalived.conf` says it. */
 export function describeRoles(roles: readonly InputRole[]): string | undefined {
   const isOfItsHost = ({ file, role }: InputRole) =>
     roles.some(({ file: folder, host }) => host && file.startsWith(`${folder}/`) && role.endsWith(` on ${host.name}`));
   const isObvious = (input: InputRole) => !input.host && (showsRole(input) || isOfItsHost(input));
-  const describe = ({ file, role, host }: InputRole) => {
-    if (!host) return role;
+  const byFolder = groupBy(roles, toFolderRole);
+  const describe = (input: InputRole) => {
+    const { file, role, host } = input;
+    const folderRole = toFolderRole(input);
+    if (!host) return (byFolder.get(folderRole)?.length ?? 0) > MAX_FILES_OF_FOLDER ? folderRole : role;
     return basename(file) === host.name ? host.description : `${host.name}, ${host.description}`;
   };
   const groups = listGroups(

@@ -9,3 +9,8 @@ it('lists only the files whose paths do not show their roles', () => {
   ];
   expect(describeRoles(roles)).toBe('primary/check.sh: /usr/local/bin/check.sh on lb1.');
 });
+
+it('describes the files that are installed in one folder together', () => {
+  const roles = ['a', 'b', 'c'].map((name) => ({ file: `${name}.conf`, role: `/etc/conf.d/${name}.conf on lb1` }));
+  expect(describeRoles(roles)).toBe('a.conf, b.conf and c.conf: in /etc/conf.d on lb1.');
+});
