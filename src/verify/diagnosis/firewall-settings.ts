@@ -41,6 +41,22 @@ export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: s
   };
 }
 
+/**
+ * Turns the correction of OUTPUT into one that admits only what IPVS forwards. Unless `net.ipv4.vs.conntrack` is set, those
+ * packets pass that chain untracked (ip_vs_notrack in Linux).
+ */
+export function admitUntracked(suspect: Suspect): Suspect {
+  if (!suspect.chain) return suspect;
+  const [command, name] = suspect.chain;
+  const rule = '-m conntrack --ctstate UNTRACKED -j ACCEPT';
+  const [apply, undo] = [`${command} -I ${name} ${rule}`, `${command} -D ${name} ${rule}`];
+  return {
+    ...suspect,
+    text: `${suspect.text}: the packets that IPVS forwards are untracked, so rules for NEW or ESTABLISHED do not match them`,
+    ...correct(`insert \`${rule}\` first in ${name}`, apply, undo, ...(suspect.correction?.keywords ?? [])),
+  };
+}
+
 /** Turns that correction into one that lets stateful rules match the replies of real servers (ipvs-sysctl.rst, conntrack). */
 export function trackIpvsConnections(suspect: Suspect): Suspect {
   if (!suspect.chain) return suspect;

@@ -28,7 +28,7 @@ import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { isObservation, type SearchResult, type Suspect } from '../diagnosis/causes.ts';
 import { readClues } from '../diagnosis/clues.ts';
-import { admitTraffic, trackIpvsConnections } from '../diagnosis/firewall-settings.ts';
+import { admitTraffic, admitUntracked, trackIpvsConnections } from '../diagnosis/firewall-settings.ts';
 import { type Incident, SEARCH_ACTION_NAME } from '../diagnosis/incident.ts';
 import { findInventedOwner } from '../diagnosis/invented-cause.ts';
 import { explainDoubtfulChange, mayBypassProxy, tokenize } from '../diagnosis/line-changes.ts';
@@ -496,7 +496,10 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
   const kinds = uniqueBy(all, (traffic) => JSON.stringify(traffic));
   const rules = kinds.map((traffic) => suspects.map((suspect) => admitTraffic(suspect, traffic)));
   const usesIpvs = service && isVirtualService(service) && suspects.every(({ node }) => isDirector(lab, node));
-  return usesIpvs ? [...rules, suspects.map(trackIpvsConnections)] : rules;
+  if (!usesIpvs) return rules;
+  const isIptablesOutput = ({ chain }: Suspect) => chain?.[1] === 'OUTPUT' && !chain[0].startsWith('nft ');
+  const untracked = !trial.isDelayed && suspects.every(isIptablesOutput) ? [suspects.map(admitUntracked)] : [];
+  return [...untracked, ...rules, suspects.map(trackIpvsConnections)];
 }
 
 function toCandidate(line: RankedChange): Candidate {
