@@ -1,10 +1,11 @@
-// Alibaba's LVS names no port for a LIP. DPVS needs the port's name, so the lab's copy of keepalived.conf has one.
+// Alibaba's LVS names no port for a LIP or a VRRP instance. DPVS needs one, so the lab's copy of keepalived.conf has it.
 
 import { DEFAULT_LIP_PORT } from '../../core/model/dpvs.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { listChildren } from '../../programs/common/statements.ts';
+import { getDpvsPort } from '../../programs/dpvs/scope.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import type { ImportedDirector } from '../import/cluster.ts';
+import { getInstanceDevice, type ImportedDirector } from '../import/cluster.ts';
 import { mayEditFiles } from './connection-limits.ts';
 import type { DeriveContext } from './context.ts';
 import { editKeepalivedFiles } from './pages.ts';
@@ -20,13 +21,27 @@ export function addLipPorts(lines: string): string {
   return lines.replaceAll(ENTRY_WITHOUT_PORT, `$& ${DEFAULT_LIP_PORT}`);
 }
 
-/** Returns a director whose LIPs all have a port. */
+/** An instance up to its opening brace. keepalived reads the rest of that line as the next one, so the line numbers stay. */
+const INSTANCE_START = /^([ \t]*vrrp_instance\s+(\S+?)\s*\{)[ \t]*(?=\r?$|[#!])/gm;
+
+/** Gives each VRRP instance the port of its interface, without which DPVS's keepalived adds no VIP. */
+function addInstancePorts(text: string, node: LabNode, { config }: ImportedDirector): string {
+  return text.replaceAll(INSTANCE_START, (original, start: string, name: string) => {
+    const instance = config.instances.find((one) => one.name === name);
+    return instance ? `${start} dpdk_interface ${getDpvsPort(node, getInstanceDevice(instance))} ` : original;
+  });
+}
+
+/** Returns a director whose LIPs and VRRP instances all have a port. */
 export function withLipPorts(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
   const first = listChildren(director.config.tree, KEYWORD).find(({ tokens }) => tokens.length === 1);
   const runsFork = node.driver !== undefined && getDriver(node).keepalivedFork !== undefined;
   if (!first || !runsFork || !mayEditFiles(context)) return node;
   // The file may be meant for DPVS after all, so such a lab cannot pass.
-  const change = `so the lab's copy of the file has ${DEFAULT_LIP_PORT} after each LIP without one`;
+  const lacksInstancePorts = director.config.instances.length > 0 && director.config.ports.size === 0;
+  const instanceChange = lacksInstancePorts ? ', and dpdk_interface in each VRRP instance' : '';
+  const change = `so the lab's copy of the file has ${DEFAULT_LIP_PORT} after each LIP without one${instanceChange}`;
   context.notes.omit(first.location, `the lab runs DPVS, and DPVS needs the port's name, ${change}`, KEYWORD);
-  return editKeepalivedFiles(node, (text) => text.replaceAll(GROUP, addLipPorts));
+  const edited = editKeepalivedFiles(node, (text) => text.replaceAll(GROUP, addLipPorts));
+  return lacksInstancePorts ? editKeepalivedFiles(edited, (text) => addInstancePorts(text, node, director)) : edited;
 }

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { addLipPorts } from '../../../../src/config/derive/lip-ports.ts';
 import { findNodeByAddress, findSubnetLink, getDirectors, getNode } from '../../../../src/core/model/lookup.ts';
+import { readFileText } from '../../../../src/nodes/base/node-config.ts';
 import { getDpvsPort } from '../../../../src/programs/dpvs/scope.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 
@@ -59,4 +60,12 @@ it('gives all LIPs the port that its copy of the file names, if one is in anothe
     getDpvsPort(director, findSubnetLink(director, address)?.name ?? ''),
   );
   expect(new Set(ports)).toEqual(new Set(['dpdk0']));
+});
+
+it('gives each VRRP instance its port, on the line of its brace', () => {
+  const config = renderConfig('10.40.0.9', '10.40.0.21');
+  const { lab } = importFixture({ 'keepalived.conf': config });
+  const lines = readFileText(getNode(lab, 'lb1').keepalived).split('\n');
+  expect(lines).toContain('vrrp_instance VI_1 { dpdk_interface dpdk1 ');
+  expect(lines).toHaveLength(config.split('\n').length);
 });
