@@ -163,13 +163,16 @@ export function askElection(incident: Incident): readonly Suspect[] {
     // These settings decide which director is master, so they do not explain a VIP that none has.
     const hasHolder = vrrp.addresses.some(({ address }) => members.some((node) => incident.hasAddress(node, address)));
     const isRanking = ({ setting }: Suspect) => ['priority', 'nopreempt'].includes(setting?.keyword ?? '');
+    // Neither does a tracker that the files lack.
+    const isAbsent = ({ setting }: Suspect) => setting !== undefined && !setting.value;
     return [
       ...members.flatMap((node) => askIgnoredInstance(incident, vrrp, node)),
       ...askTrackers(incident, vrrp),
       ...incident.findSuspects(members, 'program', 'link'),
       ...settings.filter((suspect) => !isShared(suspect)),
       ...followAdverts(incident, vrrp),
-      ...incident.findSuspects(members, 'vrrp-address', 'vrrp-tracking'),
+      ...incident.findSuspects(members, 'vrrp-address'),
+      ...incident.findSuspects(members, 'vrrp-tracking').filter((suspect) => hasHolder || !isAbsent(suspect)),
       ...incident.findSuspects(members, 'vrrp-priority').filter((suspect) => hasHolder || !isRanking(suspect)),
       ...members.filter((node) => !incident.isFaulty(node)).flatMap((node) => quoteObstacles(incident, node)),
     ];
