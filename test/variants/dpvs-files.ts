@@ -45,6 +45,33 @@ function testScript(title: string, args: string, code: number, pattern: RegExp):
   };
 }
 
+/** Writes a one-arm Full-NAT director whose server is in another subnet, and tests only whether it forwards. */
+function writeOneArmDirector(folder: string, lip: string): readonly string[] {
+  const conf = `local_address_group inside {
+  ${lip}
+}
+vrrp_instance VI_1 {
+  interface ${lip.includes('dpdk0') ? 'dpdk0.kni' : 'eth0'}
+  virtual_router_id 51
+  priority 100
+  virtual_ipaddress {
+    10.7.0.100
+  }
+}
+virtual_server 10.7.0.100 80 {
+  lb_algo rr
+  lb_kind FNAT
+  protocol TCP
+  laddr_group_name inside
+  real_server 10.8.0.21 80 {
+    weight 1
+  }
+}
+`;
+  writeOwnFiles(folder, { 'keepalived.conf': conf });
+  return ['keepalived.conf', '--grep', 'forwards'];
+}
+
 export const DPVS_FILE_VARIANTS: readonly Variant[] = [
   {
     title: "a production dpvs.conf runs with the lab's hardware",
@@ -62,6 +89,18 @@ export const DPVS_FILE_VARIANTS: readonly Variant[] = [
     write: (folder) => writeWithConf(folder, 'ipv4_defs {\n  default_ttl 999\n  forwardign on\n}\n'),
     verify: ({ results }) =>
       expect(listProblems({ results })[0]).toMatch(/^configuration\.clean lb: invalid inet_def_ttl 999.*forwardign$/),
+  },
+  {
+    title: "a file for Alibaba's LVS forwards to a server behind the router",
+    needsDpvs: true,
+    write: (folder) => writeOneArmDirector(folder, '10.7.0.9'),
+    verify: expectOutput(3, /passed service\.responds/),
+  },
+  {
+    title: 'a missing dpdk_interface is not put down to a missing tracker',
+    needsDpvs: true,
+    write: (folder) => writeOneArmDirector(folder, '10.7.0.9 dpdk0'),
+    verify: ({ diagnoses: [first] }) => expect(first?.summary).toMatch(/has no dpdk_interface/),
   },
   testScript('no arguments', '', 2, /sets up no service without arguments/),
   testScript('a VIP on a KNI device', '-b 10.7.0.22:80', 0, /rs2/),
