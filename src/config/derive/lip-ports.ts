@@ -3,7 +3,6 @@
 import { DEFAULT_LIP_PORT } from '../../core/model/dpvs.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { listChildren } from '../../programs/common/statements.ts';
-import { getDpvsPort } from '../../programs/dpvs/scope.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { getInstanceDevice, type ImportedDirector } from '../import/cluster.ts';
 import { mayEditFiles } from './connection-limits.ts';
@@ -25,23 +24,25 @@ export function addLipPorts(lines: string): string {
 const INSTANCE_START = /^([ \t]*vrrp_instance\s+(\S+?)\s*\{)[ \t]*(?=\r?$|[#!])/gm;
 
 /** Gives each VRRP instance the port of its interface, without which DPVS's keepalived adds no VIP. */
-function addInstancePorts(text: string, node: LabNode, { config }: ImportedDirector): string {
+function addInstancePorts(text: string, { config }: ImportedDirector, getPort: (device: string) => string): string {
   return text.replaceAll(INSTANCE_START, (original, start: string, name: string) => {
     const instance = config.instances.find((one) => one.name === name);
-    return instance ? `${start} dpdk_interface ${getDpvsPort(node, getInstanceDevice(instance))} ` : original;
+    return instance ? `${start} dpdk_interface ${getPort(getInstanceDevice(instance))} ` : original;
   });
 }
 
 /** Returns a director whose LIPs and VRRP instances all have a port. */
 export function withLipPorts(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
   const first = listChildren(director.config.tree, KEYWORD).find(({ tokens }) => tokens.length === 1);
-  const runsFork = node.driver !== undefined && getDriver(node).keepalivedFork !== undefined;
-  if (!first || !runsFork || !mayEditFiles(context)) return node;
+  const fork = node.driver === undefined ? undefined : getDriver(node).keepalivedFork;
+  if (!first || !fork || !mayEditFiles(context)) return node;
   // The file may be meant for DPVS after all, so such a lab cannot pass.
   const lacksInstancePorts = director.config.instances.length > 0 && director.config.ports.size === 0;
   const instanceChange = lacksInstancePorts ? ', and dpdk_interface in each VRRP instance' : '';
   const change = `so the lab's copy of the file has ${DEFAULT_LIP_PORT} after each LIP without one${instanceChange}`;
   context.notes.omit(first.location, `the lab runs DPVS, and DPVS needs the port's name, ${change}`, KEYWORD);
   const edited = editKeepalivedFiles(node, (text) => text.replaceAll(GROUP, addLipPorts));
-  return lacksInstancePorts ? editKeepalivedFiles(edited, (text) => addInstancePorts(text, node, director)) : edited;
+  if (!lacksInstancePorts) return edited;
+  const getPort = (device: string) => fork.getPort(node, device);
+  return editKeepalivedFiles(edited, (text) => addInstancePorts(text, director, getPort));
 }

@@ -53,6 +53,7 @@ import {
   dpvsHasAddresses,
   formatDpdkPortName,
   getActiveDpvsPorts,
+  getDpvsPort,
   getKernelLinks,
   getLinkNameForPort,
   isVirtio,
@@ -265,7 +266,7 @@ export const dpvs: Driver = {
   validateService: validateDpvsService,
   validateDirector: validateDpvsDirector,
   ...dpvsBuild,
-  keepalivedFork: { statements: DPVS_ONLY_STATEMENTS },
+  keepalivedFork: { statements: DPVS_ONLY_STATEMENTS, getPort: getDpvsPort },
   ports: { af_packet: (index) => `eth${index}`, virtio: (index) => formatKniName(formatDpdkPortName(index)) },
   maxWorkers: 4,
   // Its keepalived watches the kernel's addresses, but adds the VIPs to DPVS.

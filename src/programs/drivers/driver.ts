@@ -246,8 +246,13 @@ export interface Driver {
   inspectBuild?(engine: ImageInspector): Promise<void>;
   /** Describes where the user-supplied build comes from. */
   describeBuild?(): string;
-  /** If the driver has its own keepalived, the prefixes of the statements that only it accepts. */
-  readonly keepalivedFork?: { readonly statements: readonly string[] };
+  /** Set if the driver has its own keepalived. */
+  readonly keepalivedFork?: {
+    /** The prefixes of the statements that only it accepts. */
+    readonly statements: readonly string[];
+    /** Returns the name by which it knows the port of a director's interface. */
+    getPort(node: LabNode, device: string): string;
+  };
   /** The base image for the user's build, if it differs from the standard node image. */
   readonly runtime?: Image;
   /** Returns the image of a director's container. */
