@@ -36,10 +36,10 @@ export function withLipPorts(node: LabNode, director: ImportedDirector, context:
   const first = listChildren(director.config.tree, KEYWORD).find(({ tokens }) => tokens.length === 1);
   const fork = node.driver === undefined ? undefined : getDriver(node).keepalivedFork;
   if (!first || !fork || !mayEditFiles(context)) return node;
-  // The file may be meant for DPVS after all, so such a lab cannot pass.
   const lacksInstancePorts = director.config.instances.length > 0 && director.config.ports.size === 0;
   const instanceChange = lacksInstancePorts ? ', and dpdk_interface in each VRRP instance' : '';
   const change = `so the lab's copy of the file has ${DEFAULT_LIP_PORT} after each LIP without one${instanceChange}`;
+  // The file may be meant for DPVS after all, so such a lab cannot pass.
   context.notes.omit(first.location, `the lab runs DPVS, and DPVS needs the port's name, ${change}`, KEYWORD);
   const edited = editKeepalivedFiles(node, (text) => text.replaceAll(GROUP, addLipPorts));
   if (!lacksInstancePorts) return edited;
