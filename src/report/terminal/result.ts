@@ -167,7 +167,8 @@ function planFullResult(content: Content) {
     ['faults', faults + 1],
     ['differences', 1],
     ['untested', 1],
-    ['assumed', 1],
+    // A pass holds only if these do, and the first is usually that of the derived backup.
+    ['assumed', 3],
     ['doubts', 3],
     ['faults', 4],
   ];

@@ -382,3 +382,9 @@ it('omits the name that an import has given the lab', () => {
   const imported = { ...lab, origin: { file: join(getImportFolder(), 'a', 'lab.yaml') } };
   expect(createTranslator(imported as Lab)(`${lab.lab}: 1 request was lost`)).toBe('1 request was lost');
 });
+
+it('keeps three assumptions of a pass that does not fit on a screen', () => {
+  const assumed = ['a', 'b', 'c', 'd'].map((letter) => `${letter.repeat(9)} `.repeat(150));
+  const lines = format(PASSING, { caveats: { assumed } } as unknown as Partial<Report>);
+  expect(lines.filter((line) => line.startsWith('Assumed: '))).toHaveLength(3);
+});
