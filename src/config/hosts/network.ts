@@ -30,7 +30,7 @@ import {
 const NETPLAN_FILE = /^\/etc\/netplan\/[^/]+\.yaml$/;
 /** Does not match the `dev` of a file that selects its device by a pattern or a MAC address. */
 export const DEVICE_NAME = /^[A-Za-z][\w.-]{0,14}$/;
-/** The usual names of network cards and their bonds (systemd.net-naming-scheme(7)). */
+/** The usual names of NICs and their bonds (systemd.net-naming-scheme(7)). */
 export const NIC_NAME = /^(eth|en[ops]|em|bond)\d/;
 
 export interface HostRoute {

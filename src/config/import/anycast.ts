@@ -375,7 +375,7 @@ function listSecondaryAddresses({ hostLinks = [] }: RoutingSource, network: Subn
   });
 }
 
-/** Lists the addresses that a routing file gives to network cards. An interface with any other name may be a dummy for VIPs. */
+/** Lists the addresses that a routing file gives to NICs. An interface with any other name may be a dummy for VIPs. */
 export function listNicSubnets({ hints }: RoutingSource): readonly (Subnet & { readonly device: string })[] {
   return hints.addresses.flatMap(({ device, address }) => {
     const subnet = parseSubnet(address);
