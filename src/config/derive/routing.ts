@@ -31,6 +31,7 @@ import {
   parseAddress,
   parseSubnet,
   subnetContains,
+  toNetworkCidr,
 } from '../../core/net/cidr.ts';
 import { formatFirstItems, formatList } from '../../core/text/format.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
@@ -144,15 +145,51 @@ function noteInventedVip(context: DeriveContext): void {
   }
 }
 
-/** Notes the VIPs in the subnet of an interface that a routing file configures and the lab lacks, so the daemon has no route to them. */
-function noteMissingLinks(lab: Lab, context: DeriveContext): void {
-  const { directors } = context.cluster;
-  const missingLinks = directors.flatMap(({ name, routing }) => {
-    if (!routing || context.hosts.has(name)) return [];
+/** Lists the subnets of the NICs that a routing file configures and the lab lacks. The daemon has no route to them. */
+function listMissingLinks(lab: Lab, { cluster, hosts }: DeriveContext) {
+  return cluster.directors.flatMap(({ name, routing }) => {
+    if (!routing || hosts.has(name)) return [];
     const devices = getLinks(getNode(lab, name)).map((link) => link.name);
     return listNicSubnets(routing).filter(({ device }) => !devices.includes(device));
   });
-  const networks = directors.flatMap(({ routing }) => routing?.hints.prefixes.map(({ network }) => network) ?? []);
+}
+
+function listAnnouncedNetworks({ cluster }: DeriveContext): readonly string[] {
+  return cluster.directors.flatMap(({ routing }) => routing?.hints.prefixes.map(({ network }) => network) ?? []);
+}
+
+/** Lists the VIPs that a file names as those of a service, unlike the ones that the lab takes from the routes. */
+function listNamedVips({ cluster, file }: DeriveContext): readonly string[] {
+  return [
+    ...cluster.services.map(({ vip }) => vip.text),
+    ...cluster.directors.flatMap(listBoundAddresses),
+    ...listDeclaredVips(file),
+  ];
+}
+
+/** Lists the announced subnets of missing NICs that the lab does not test. If no file names the VIP, it may be in one of them. */
+function listMissingLinkGaps(lab: Lab, context: DeriveContext) {
+  const hasAssignedVip = context.cluster.directors.some(({ routing }) => routing?.hostAddresses);
+  if (hasAssignedVip || listNamedVips(context).length > 0) return [];
+  const announced = listAnnouncedNetworks(context);
+  const isTested = (network: string) => listServices(lab).some(({ vip }) => isInNetwork(vip, network));
+  const links = listMissingLinks(lab, context)
+    .map(({ device, address, prefix }) => ({ device, network: toNetworkCidr(address.text, prefix) }))
+    .filter(({ network }) => announced.includes(network) && !isTested(network));
+  return uniqueBy(links, ({ network }) => network).map(({ device, network }) => {
+    const subject = `route ${network}`;
+    const advice = `give the file that assigns the VIP, or add \`untested: ["${subject}"]\` to the lab file`;
+    return [
+      subject,
+      `the lab's directors lack the interface ${device}, so they cannot announce it; ${advice}`,
+    ] as const;
+  });
+}
+
+/** Notes the VIPs in the subnet of a missing NIC. */
+function noteMissingLinks(lab: Lab, context: DeriveContext): void {
+  const missingLinks = listMissingLinks(lab, context);
+  const networks = listAnnouncedNetworks(context);
   const hasHostRoute = ({ text, family }: Address) => networks.includes(`${text}/${getHostPrefix(family)}`);
   for (const vip of listAnycastVips(context).filter((one) => !hasHostRoute(one))) {
     const link = missingLinks.find((subnet) => subnetContains(subnet, vip));
@@ -186,13 +223,8 @@ function listAddressFileGaps(lab: Lab, { cluster }: DeriveContext) {
 
 /** Lists the VIPs that the lab has picked from the network of a director's link. Such a file may have forgotten the real VIP. */
 function listLinkSampleGaps(context: DeriveContext) {
-  const { directors, services } = context.cluster;
-  const named = [
-    ...services.map(({ vip }) => vip.text),
-    ...directors.flatMap(listBoundAddresses),
-    ...listDeclaredVips(context.file),
-  ];
-  const samples = directors.flatMap(({ name, routing }) => {
+  const named = listNamedVips(context);
+  const samples = context.cluster.directors.flatMap(({ name, routing }) => {
     const { prefixes = [], ospfLinks = [] } = routing?.hints ?? {};
     const inFile = routing ? listNicSubnets(routing).map(({ address }) => address.text) : [];
     const own = [...getNodeAddresses(getNode(context, name)), ...inFile];
@@ -363,9 +395,7 @@ function listUnservedVips(lab: Lab, context: DeriveContext): readonly Address[] 
   const { cluster, file } = context;
   if (listDeclaredVips(file).length === 0) return [];
   const served = [...listServices(lab).map(({ vip }) => vip), ...cluster.services.map(({ vip }) => vip.text)];
-  const networks = cluster.directors
-    .flatMap(({ routing }) => routing?.hints.prefixes ?? [])
-    .map(({ network }) => network);
+  const networks = listAnnouncedNetworks(context);
   const hasService = (network: string) => served.some((vip) => isInNetwork(vip, network));
   // The address of a larger network is only a sample, for which any service in that network stands.
   return listAnycastVips(context).filter(({ text }) => {
@@ -651,6 +681,7 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     ...toFindings(listUnconnectedGaps(lab)),
     ...toFindings(listAddressFileGaps(lab, context)),
     ...toFindings(listLinkSampleGaps(context)),
+    ...toFindings(listMissingLinkGaps(lab, context)),
     ...toFindings(movingGaps),
     ...toFindings(routed[0] || movingGaps.length > 0 ? [] : [[program, idleReason]]),
   ];

@@ -21,10 +21,18 @@ it('tests a static route through a gateway, if FRR announces nothing else', () =
 describe('the announced subnet of an interface that the lab lacks', () => {
   const links = renderLines('interface eth0', ' ip address 10.1.0.2/24', 'interface eth1', ' ip address 10.2.0.2/24');
 
-  it('has no VIP if the file announces another network', () => {
-    const { lab } = importFixture({ 'frr.conf': links + renderBgp(' network 10.2.0.0/24', ' network 203.0.113.1/32') });
+  const twoNetworks = links + renderBgp(' network 10.2.0.0/24', ' network 203.0.113.1/32');
+
+  it('has no VIP if the file announces another network, and prevents a pass', () => {
+    const { lab } = importFixture({ 'frr.conf': twoNetworks });
     expect(listVips(lab)).toEqual(['203.0.113.1']);
     expect(listExcuses(lab)).toEqual([]);
+    expect(lab.findings).toMatchObject([{ subject: 'route 10.2.0.0/24', verdict: 'inconclusive' }]);
+  });
+
+  it('needs no test if another file assigns the VIP', () => {
+    const { lab } = importFixture({ 'frr.conf': twoNetworks, 'vip.sh': 'ip addr add 203.0.113.1/32 dev lo\n' });
+    expect(lab.findings?.map(({ subject }) => subject)).toEqual(['file vip.sh']);
   });
 
   it('does not excuse a VIP that has a host route', () => {
