@@ -20,8 +20,11 @@ export function addLipPorts(lines: string): string {
   return lines.replaceAll(ENTRY_WITHOUT_PORT, `$& ${DEFAULT_LIP_PORT}`);
 }
 
-/** An instance up to its opening brace. keepalived reads the rest of that line as the next one, so the line numbers stay. */
-const INSTANCE_START = /^([ \t]*vrrp_instance\s+(\S+?)\s*\{)[ \t]*(?=\r?$|[#!])/gm;
+/**
+ * An instance up to its opening brace, which comments may precede. keepalived reads the rest of that line as the next one, so
+ * the line numbers stay.
+ */
+const INSTANCE_START = /^([ \t]*vrrp_instance\s+([^\s{]+)(?:\s|[#!][^\n]*\n)*\{)[ \t]*(?=\r?$|[#!])/gm;
 
 /** Gives each VRRP instance the port of its interface, without which DPVS's keepalived adds no VIP. */
 function addInstancePorts(text: string, { config }: ImportedDirector, getPort: (device: string) => string): string {

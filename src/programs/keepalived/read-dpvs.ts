@@ -3,7 +3,14 @@
 import { DEFAULT_LIP_PORT, formatKniName, parseKniName } from '../../core/model/dpvs.ts';
 import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
-import { type Address, getHostPrefix, isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import {
+  type Address,
+  getHostPrefix,
+  parseAddress,
+  parseSubnet,
+  type Subnet,
+  subnetContains,
+} from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
 import {
@@ -59,6 +66,13 @@ export function toPortAddress(address: Address, dev: string, location: ConfigLoc
   return { address, prefix, dev, location, isTracked: false };
 }
 
+/** Reads the subnet of a VIP, or guesses it if the entry has no prefix or that of a host. */
+function readVipSubnets(entry: ConfigStatement): readonly Subnet[] {
+  const stated = parseSubnet(entry.tokens[0] ?? '');
+  if (stated && stated.prefix < getHostPrefix(stated.address.family)) return [stated];
+  return readGroupEntry(entry).map((address) => ({ address, prefix: DEFAULT_PREFIX[address.family] }));
+}
+
 /**
  * Finds the device of LIPs that name no port, if the file describes a single link: all VIPs are on one device, and all LIPs
  * are in the likely subnet of a VIP.
@@ -72,9 +86,8 @@ function findOneArmDevice(tree: Block, lipEntries: Block): string | undefined {
   ]);
   const namesPort = lipEntries.some(({ tokens }) => tokens.length > 1) || parseKniName(device ?? '') !== undefined;
   if (namesPort || otherDevices.length > 0) return undefined;
-  const vips = vipEntries.flatMap(readGroupEntry);
-  const isNearVip = ({ text, family }: Address) =>
-    vips.some((vip) => isInNetwork(vip.text, `${text}/${DEFAULT_PREFIX[family]}`));
+  const subnets = vipEntries.flatMap(readVipSubnets);
+  const isNearVip = (lip: Address) => subnets.some((subnet) => subnetContains(subnet, lip));
   return lipEntries.flatMap(readGroupEntry).every(isNearVip) ? device : undefined;
 }
 

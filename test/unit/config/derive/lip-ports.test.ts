@@ -62,10 +62,19 @@ it('gives all LIPs the port that its copy of the file names, if one is in anothe
   expect(new Set(ports)).toEqual(new Set(['dpdk0']));
 });
 
-it('gives each VRRP instance its port, on the line of its brace', () => {
-  const config = renderConfig('10.40.0.9', '10.40.0.21');
+it.each([' ', '\n', ' # front\n'])('gives a VRRP instance its port, on the line of a brace after %j', (separator) => {
+  const config = renderConfig('10.40.0.9', '10.40.0.21').replace('VI_1 {', `VI_1${separator}{`);
   const { lab } = importFixture({ 'keepalived.conf': config });
-  const lines = readFileText(getNode(lab, 'lb1').keepalived).split('\n');
-  expect(lines).toContain('vrrp_instance VI_1 { dpdk_interface dpdk1 ');
-  expect(lines).toHaveLength(config.split('\n').length);
+  const edited = readFileText(getNode(lab, 'lb1').keepalived);
+  expect(edited).toContain(`VI_1${separator}{ dpdk_interface dpdk1 \n`);
+  expect(edited.split('\n')).toHaveLength(config.split('\n').length);
+});
+
+it.each([
+  ['10.30.0.100/16', '10.30.1.9', ['eth0']],
+  ['10.30.0.100/26', '10.30.0.9', ['eth0', 'dpdk0.kni']],
+])('uses the prefix of the VIP %s to find the link of the LIP %s', (vip, lip, devices) => {
+  const config = renderConfig(lip, '10.30.0.21').replace('    10.30.0.100\n', `    ${vip}\n`);
+  const { lab } = importFixture({ 'keepalived.conf': config });
+  expect(getNode(lab, 'lb1').interfaces.map(({ name }) => name)).toEqual(devices);
 });
