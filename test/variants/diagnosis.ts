@@ -126,7 +126,7 @@ const MISTAKES: Record<string, readonly [nodes: readonly string[], text: RegExp,
     ...PAIR,
   ],
   'stateful-forward': [['lb'], /set net.ipv4.vs.conntrack=1 with this fix/],
-  'stateful-output': [['lb'], /IPVS forwards are untracked.*--ctstate UNTRACKED -j ACCEPT.*with this fix/],
+  'stateful-output': [['lb'], /IPVS forwards are untracked.*--dport 80 .* UNTRACKED -j ACCEPT.*with this fix/],
   vrf: [['lb'], /VRF red has eth0 and eth1.*out of the VRF/],
 };
 

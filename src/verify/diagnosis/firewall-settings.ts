@@ -13,19 +13,27 @@ function quoteSavedRule(rule: string): string {
 /** IANA's numbers, for nodes without /etc/protocols. */
 const PROTOCOL_NUMBERS: Readonly<Record<string, number>> = { vrrp: 112, ah: 51, ospf: 89, ipip: 4, gre: 47 };
 
+/** A kind of packets: an IP protocol, or `established` for those of known connections, and a destination port. */
+interface Traffic {
+  readonly protocol: string;
+  readonly port?: number;
+}
+
+function formatIptablesMatch({ protocol, port }: Traffic): string {
+  return `-p ${PROTOCOL_NUMBERS[protocol] ?? protocol}${port ? ` --dport ${port}` : ''}`;
+}
+
 /** Turns the correction of a firewall's policy or final rule into one that admits only some traffic before it. */
-export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: string; port?: number }): Suspect {
+export function admitTraffic(suspect: Suspect, traffic: Traffic): Suspect {
   if (!suspect.chain) return suspect;
+  const { protocol, port } = traffic;
   const [table, name] = suspect.chain;
   const number = PROTOCOL_NUMBERS[protocol] ?? protocol;
   const isNft = table.startsWith('nft ');
   const [nft, iptables] =
     protocol === 'established'
       ? ['ct state established,related', '-m conntrack --ctstate ESTABLISHED,RELATED']
-      : [
-          port ? `${protocol} dport ${port}` : `meta l4proto ${number}`,
-          `-p ${number}${port ? ` --dport ${port}` : ''}`,
-        ];
+      : [port ? `${protocol} dport ${port}` : `meta l4proto ${number}`, formatIptablesMatch(traffic)];
   const rule = isNft ? `${nft} accept` : `${iptables} -j ACCEPT`;
   const chain = `${table.slice(4)} ${name}`;
   const [apply, undo] = isNft
@@ -42,13 +50,13 @@ export function admitTraffic(suspect: Suspect, { protocol, port }: { protocol: s
 }
 
 /**
- * Turns the correction of OUTPUT into one that admits only what IPVS forwards. Unless `net.ipv4.vs.conntrack` is set, those
+ * Turns the correction of OUTPUT into one that admits only this traffic of IPVS. Unless `net.ipv4.vs.conntrack` is set, those
  * packets pass that chain untracked (ip_vs_notrack in Linux).
  */
-export function admitUntracked(suspect: Suspect): Suspect {
+export function admitUntracked(suspect: Suspect, traffic: Traffic): Suspect {
   if (!suspect.chain) return suspect;
   const [command, name] = suspect.chain;
-  const rule = '-m conntrack --ctstate UNTRACKED -j ACCEPT';
+  const rule = `${formatIptablesMatch(traffic)} -m conntrack --ctstate UNTRACKED -j ACCEPT`;
   const [apply, undo] = [`${command} -I ${name} ${rule}`, `${command} -D ${name} ${rule}`];
   return {
     ...suspect,

@@ -498,7 +498,9 @@ function listNarrowerCures(lab: Lab, service: Service | undefined, trial: Trial,
   const usesIpvs = service && isVirtualService(service) && suspects.every(({ node }) => isDirector(lab, node));
   if (!usesIpvs) return rules;
   const isIptablesOutput = ({ chain }: Suspect) => chain?.[1] === 'OUTPUT' && !chain[0].startsWith('nft ');
-  const untracked = !trial.isDelayed && suspects.every(isIptablesOutput) ? [suspects.map(admitUntracked)] : [];
+  const isOutputToBlame = !trial.isDelayed && suspects.every(isIptablesOutput);
+  const forwarded = isOutputToBlame ? kinds.filter(({ protocol }) => protocol !== 'established') : [];
+  const untracked = forwarded.map((traffic) => suspects.map((suspect) => admitUntracked(suspect, traffic)));
   return [...untracked, ...rules, suspects.map(trackIpvsConnections)];
 }
 
