@@ -20,6 +20,7 @@ import { getServiceApp } from '../../nodes/apps/index.ts';
 import { findTableEntry } from '../../programs/drivers/table-entry.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
+import { isPageOfOtherHost } from './host-pages.ts';
 import { getExpectedStatus, type RequestResult } from './requests.ts';
 import { findTableAt } from './tables.ts';
 
@@ -95,6 +96,7 @@ export function describeUnexpectedResponse(
   // A spare server has no page in the baseline.
   const isComparable = server === '' || (baseline.servers.includes(server) && !isBuiltInServer(recording.lab, server));
   if (!isComparable || !baseline.digests || baseline.digests.includes(digest)) return undefined;
+  if (isPageOfOtherHost(recording.lab, digest, baseline.digests)) return undefined;
   return `${formatStatus(service, status)} with other ${service.app === 'dns' ? 'records' : 'content'} than at the start`;
 }
 

@@ -1,0 +1,39 @@
+import { expect, it } from 'vitest';
+import { computePageDigest, isPageOfOtherHost } from '../../../src/verify/analysis/host-pages.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
+import { renderInstance } from '../../support/keepalived-configs.ts';
+
+const NGINX = 'events {}\nhttp {\n  server {\n    listen 80;\n    root /var/www;\n  }\n}\n';
+
+function importPair(firstPage: string, secondPage: string, secondPath = 'index.html') {
+  const createHost = (name: string, priority: number) => ({
+    [`${name}/etc/keepalived/keepalived.conf`]: renderInstance(priority),
+    [`${name}/etc/nginx/nginx.conf`]: NGINX,
+  });
+  const files = {
+    ...createHost('left', 100),
+    ...createHost('right', 90),
+    'left/var/www/index.html': firstPage,
+    [`right/var/www/${secondPath}`]: secondPage,
+  };
+  return importFixture(files, { confs: ['left', 'right'], hasHostFolders: true }).lab;
+}
+
+it('hashes only letters, with the result of the FNV-1a test vector', () =>
+  expect(computePageDigest('foo 1, bar\n')).toBe(0xbf9cf968));
+
+it.each([
+  ['This is LEFT', 'This is RIGHT', 'index.html', true],
+  ['master', 'backup', 'index.html', true],
+  ['This is LEFT', 'It works', 'index.html', false],
+  ['Shop', 'Old shop', 'index.html', false],
+  ['This is LEFT', 'This is RIGHT', 'error.html', false],
+])('after %j, accepts %j from %s: %s', (first, second, path, isAccepted) => {
+  const lab = importPair(first, second, path);
+  expect(isPageOfOtherHost(lab, computePageDigest(second), [computePageDigest(first)])).toBe(isAccepted);
+});
+
+it('rejects a page that no director was given', () => {
+  const lab = importPair('master', 'backup');
+  expect(isPageOfOtherHost(lab, computePageDigest('It works'), [computePageDigest('master')])).toBe(false);
+});
