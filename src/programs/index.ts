@@ -29,10 +29,27 @@ export const PROGRAMS: readonly Program[] = [
   exabgp,
 ];
 
+const SHELL_SCRIPT = /^#!.*\b(ba|da)?sh\b/;
+/** A command that takes a here-document. Provisioning scripts often have no `#!` line. */
+const HERE_DOCUMENT = /^[ \t]*(sudo[ \t]+)?(cat|tee|vtysh)\b.*<<-?[ \t]*['"]?\w/m;
+
+/** Returns the proxy or routing daemon whose configuration a shell script writes. */
+export function detectInstalledProgram(text: string): Program | undefined {
+  if (!SHELL_SCRIPT.test(text) && !HERE_DOCUMENT.test(text)) return undefined;
+  const program = PROGRAMS.find((one) => one.recognizes(text));
+  return program?.role === 'proxy' || program?.role === 'router' ? program : undefined;
+}
+
+export function isPlaybook(text: string): boolean {
+  return /^[ -]*hosts:/m.test(text) && /^ *(tasks|roles):/m.test(text);
+}
+
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {
+  if (isPlaybook(text) || detectInstalledProgram(text)) return undefined;
   return PROGRAMS.find((program) => program.recognizes(text));
 }
+
 export function getProgram(name: string): Program {
   return getByName(PROGRAMS, 'program', name);
 }

@@ -33,6 +33,13 @@ virtual_server 10.0.0.100 81 { protocol TCP
 `;
 
 describe('lab import', () => {
+  it('does not take a playbook among the files for a lab file', async () => {
+    writeFileSync(join(folder, 'one.conf'), conf(100));
+    writeFileSync(join(folder, 'site.yml'), '- hosts: all\n  tasks:\n    - shell: pcs status\n');
+    const { stdout, stderr } = await runLab(['validate', 'one.conf', 'site.yml'], NO_ENGINE);
+    expect(stdout + stderr).toContain('file site.yml: this is an Ansible playbook');
+  });
+
   it('writes a valid lab and reports guesses and anything that cannot be tested', async () => {
     writeFileSync(join(folder, 'a.conf'), conf(90));
     writeFileSync(join(folder, 'b.conf'), conf(100));

@@ -3,7 +3,7 @@ import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { formatFirstItems } from '../../core/text/format.ts';
 import { type ImportNotes, type Omission, toDisplayPath } from '../../programs/common/notes.ts';
 import { findTemplateError } from '../../programs/common/template.ts';
-import { detectProgram } from '../../programs/index.ts';
+import { detectInstalledProgram, detectProgram, isPlaybook } from '../../programs/index.ts';
 import type { ProxyProgram } from '../../programs/program.ts';
 import { isCrontab } from '../hosts/crontab.ts';
 import { readLooseInterfaces } from '../hosts/network.ts';
@@ -38,7 +38,7 @@ export function createUnusedFileError(file: string, text: string, caller?: strin
     return { file: toDisplayPath(file), message };
   }
   // A tag can hide the statement by which a program would have recognized its file.
-  const templateError = describeForeignFormat(text) ? undefined : findTemplateError(file, text);
+  const templateError = describeForeignFormat(text) || isPlaybook(text) ? undefined : findTemplateError(file, text);
   return templateError ?? { file: toDisplayPath(file), message: describeUnusedFile(text, caller) };
 }
 
@@ -75,6 +75,7 @@ const UNUSED_SCRIPTS: readonly (readonly [pattern: RegExp, message: string])[] =
 const HEARTBEAT_FILE = /^(deadtime \d|auth \d\s*$|\w\S*[ \t].*\b(IPaddr2?|ldirectord)::)/m;
 
 function describeUnusedFile(text: string, caller: string | undefined): string {
+  if (isPlaybook(text)) return 'this is an Ansible playbook; to run it on the nodes of a lab, see `lab docs ansible`';
   if (HEARTBEAT_FILE.test(text))
     return 'this is a file of Heartbeat, which this lab does not run, so its failover is not tested; use blank nodes for that';
   if (/^net\.[\w.-]+ *=/m.test(text))
@@ -83,6 +84,9 @@ function describeUnusedFile(text: string, caller: string | undefined): string {
     return 'the lab does not run this unit; if it sets up the network at boot, give a folder for each host, or else leave it out';
   if (isCrontab(text))
     return 'the lab runs a cron job only if it starts every minute, and if its given script controls the VIPs or their programs';
+  const installed = detectInstalledProgram(text);
+  if (installed)
+    return `this script writes a configuration of ${installed.title ?? installed.name}; give the file that it has written`;
   const program = detectProgram(text);
   if (!program && readLooseInterfaces(text).length > 0)
     return "this file sets up interfaces, which the lab does only from a host's folder; give a folder for each host, or leave it out";

@@ -13,7 +13,6 @@ interface DetectedFile {
 /** A word by which a name marks another version of a file, rather than the file of another machine. */
 const VERSION_LABEL =
   /(^|[._ -])(old|new|orig|bak|copy|tmp|test|draft|maint(enance)?|drain|v\d+|20\d\d-?\d\d-?\d\d\d*)($|[._ -])/i;
-const SHELL_SCRIPT = /^#!.*\b(ba|da)?sh\b/;
 /** How keepalived, ldirectord and ipvsadm select DR or TUN mode. */
 const DIRECT_RETURN = /\b(lb_kind|lvs_method)\s+(DR|TUN)\b|^\s*real6?\s*=.*\b(gate|ipip)\b|\s-r\s.*\s-[gi]\b/m;
 
@@ -39,12 +38,6 @@ function isAlternative(own: DetectedFile, alike: readonly DetectedFile[]): boole
   return isInHostFolder || VERSION_LABEL.test(basename(own.file));
 }
 
-/** An installer has a configuration in a here-document. */
-function isInstaller({ text, program }: DetectedFile, alike: readonly DetectedFile[]): boolean {
-  const isDaemon = program?.role === 'proxy' || program?.role === 'router';
-  return isDaemon && SHELL_SCRIPT.test(text) && alike.some((other) => !SHELL_SCRIPT.test(other.text));
-}
-
 /** The script of a real server may have firewall rules, which are not those of the directors. */
 function isForServers({ file, text, program }: DetectedFile, files: readonly DetectedFile[]): boolean {
   if (program?.role !== 'firewall' || !files.some((other) => DIRECT_RETURN.test(other.text))) return false;
@@ -54,5 +47,5 @@ function isForServers({ file, text, program }: DetectedFile, files: readonly Det
 /** @param files The given files that a program recognizes, and that no keepalived.conf includes. */
 export function isSpareFile(own: DetectedFile, files: readonly DetectedFile[]): boolean {
   const alike = files.filter(({ program }) => program === own.program);
-  return isAlternative(own, alike) || isInstaller(own, alike) || isForServers(own, files);
+  return isAlternative(own, alike) || isForServers(own, files);
 }

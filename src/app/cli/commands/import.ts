@@ -26,6 +26,7 @@ import { getRealPath, isFile, isFolder, pathExists, statEntry } from '../../../c
 import { quoteArgument } from '../../../core/util/shell.ts';
 import { readConfigText, tryReadConfigText } from '../../../programs/common/files.ts';
 import { formatImportWarning, toDisplayPath } from '../../../programs/common/notes.ts';
+import { isPlaybook } from '../../../programs/index.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
 import { renderReadScript } from '../../import/archive.ts';
@@ -301,8 +302,9 @@ function isImportable(argument: string): boolean {
 export function isConfigFile(argument: string): boolean {
   if (!isFile(argument) || listLabNames().includes(argument)) return false;
   const text = tryReadConfigText(argument, { allowOutside: true }) ?? 'lab:';
-  const isNetplan = /^network:/m.test(text) && !/^(nodes|segments):/m.test(text);
-  return !/^lab:/m.test(text) && (isNetplan || !/\.ya?ml$/.test(argument));
+  const isNetplan = /^network:/m.test(text);
+  const isOtherYaml = (isNetplan || isPlaybook(text)) && !/^(nodes|segments):/m.test(text);
+  return !/^lab:/m.test(text) && (isOtherYaml || !/\.ya?ml$/.test(argument));
 }
 
 /** Puts the files listed in `--role` first and removes duplicates. */

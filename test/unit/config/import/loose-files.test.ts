@@ -147,6 +147,9 @@ it.each([
   ['node1 IPaddr::10.0.0.100/24/eth0 ldirectord::ldirectord.cf\n', 'this is a file of Heartbeat'],
   ['#!/bin/sh\n# chkconfig: - 21 79\ndaemon keepalived -D\n', 'this is an init script'],
   [`#!/bin/sh\ncat > keepalived.conf <<EOF\n${renderInstance(90)}EOF\n`, 'this script writes a keepalived.conf'],
+  ['apt install frr\nvtysh <<END\nconfigure\nrouter bgp 65001\nEND\n', 'this script writes a configuration of FRR'],
+  ['#!/bin/sh\necho "\nrouter id 10.0.0.1;\n" > bird.conf\n', 'this script writes a configuration of BIRD'],
+  ['- hosts: all\n  tasks:\n    - shell: ipvsadm -A -t {{ vip }}:80\n', 'this is an Ansible playbook'],
 ])('says what a script is that the lab does not run: %j', (script, message) => {
   const fixture = importFixture({ 'k.conf': renderInstance(100) + renderService(), 'x.sh': script });
   expect(fixture.warnings.join()).toContain(message);
