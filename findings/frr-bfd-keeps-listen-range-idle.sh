@@ -4,27 +4,16 @@
 #   runs BFD only while it has a connection, so their session does not return after an outage, unless an operator steps in.
 # Guessed: BFD only ends sessions, and bgpd connects again after its ConnectRetry time (RFC 4271 §8.2.2).
 # Seen: 20 s after the link has returned, the session without BFD is Established, and the one with BFD is Idle.
-. "$(dirname "$0")/lib/debian.bash"
-kernel_install kernel forky 7.2um1
-guest_install root trixie frr=10.3-3+deb13u1 socat
-echo 'frrvty:x:1:root' >> "$WORK/root/etc/group"
+. "$(dirname "$0")/lib/frr.bash"
 
-seen=$(guest_run kernel root << 'GUEST'
-mkdir -p /var/lib/frr /var/tmp/frr
-start() {
-  local node=$1 daemon=$2
-  mkdir -p "/run/frr/$node"
-  ip netns exec "$node" "/usr/lib/frr/$daemon" -N "$node" -u root -g root -P 0 "${@:3}" > "$node.$daemon.log" 2>&1 &
-  until [[ -S /run/frr/$node/$daemon.vty && -S /run/frr/$node/zserv.api ]]; do sleep 0.1; done
-}
+seen=$(frr_run << 'GUEST'
+PROFILE=datacenter
 start_bgp() {
   start "$1" zebra
   start "$1" bfdd
-  printf '%s\n' 'frr defaults datacenter' "router bgp $2" "bgp router-id 10.0.0.$2" "${@:3}" > "$1.conf"
-  start "$1" bgpd -f "$PWD/$1.conf"
+  start_bgpd "$1" "$2" "bgp router-id 10.0.0.$2" "${@:3}"
 }
-ask() { printf 'enable\0show %s\0' "$2" | socat -t 1 - "UNIX-CONNECT:/run/frr/router/$1.vty,shut-none" | tr -d '\0'; }
-get_state() { ask bgpd "bgp neighbors 10.1.$1.2" | grep -oP 'BGP state = \K\w+'; }
+get_state() { show router bgpd "bgp neighbors 10.1.$1.2" | grep -oP 'BGP state = \K\w+'; }
 report() { echo "$1: $(get_state 1) without BFD, $(get_state 2) with BFD"; }
 
 ip netns add router
@@ -39,7 +28,7 @@ listen=('neighbor TOR peer-group' 'neighbor TOR remote-as 9' 'bgp listen range 1
 start_bgp lb1 1 "${listen[@]}"
 start_bgp lb2 2 "${listen[@]}" 'neighbor TOR bfd'
 start_bgp router 9 'neighbor 10.1.'{1,2}'.2 remote-as external' 'neighbor 10.1.'{1,2}'.2 timers connect 1' 'neighbor 10.1.2.2 bfd'
-for _ in {1..30}; do ask bfdd 'bfd peers' | grep -q 'Status: up' && break || sleep 0.5; done
+for _ in {1..30}; do show router bfdd 'bfd peers' | grep -q 'Status: up' && break || sleep 0.5; done
 sleep 3
 report before
 

@@ -4,29 +4,15 @@
 #   again at once, although it has no BGP session and bgpd has no path through it.
 # Guessed: the next hop returns only after the neighbour has announced the route again.
 # Seen: with the neighbour's bgpd stopped for good, the kernel's route has both next hops again after the link returns.
-. "$(dirname "$0")/lib/debian.bash"
-kernel_install kernel forky 7.2um1
-guest_install root trixie frr=10.3-3+deb13u1 socat
-echo 'frrvty:x:1:root' >> "$WORK/root/etc/group"
+. "$(dirname "$0")/lib/frr.bash"
 
-seen=$(guest_run kernel root << 'GUEST'
-mkdir -p /var/lib/frr /var/tmp/frr
-start() {
-  local node=$1 daemon=$2
-  mkdir -p "/run/frr/$node"
-  ip netns exec "$node" "/usr/lib/frr/$daemon" -N "$node" -u root -g root -P 0 "${@:3}" > "$node.$daemon.log" 2>&1 &
-  until [[ -S /run/frr/$node/$daemon.vty ]]; do sleep 0.1; done
-}
+seen=$(frr_run << 'GUEST'
 start_bgp() {
-  local node=$1
-  start "$node" zebra
-  sleep 1
-  printf '%s\n' "router bgp $2" "bgp router-id $3" 'no bgp ebgp-requires-policy' 'no bgp network import-check' "${@:4}" > "$node.conf"
-  start "$node" bgpd -f "$PWD/$node.conf"
+  start "$1" zebra
+  start_bgpd "$1" "$2" "bgp router-id $3" 'no bgp ebgp-requires-policy' 'no bgp network import-check' "${@:4}"
 }
-show() { printf 'enable\0show %s\0' "$1" | socat -t 0.5 - UNIX-CONNECT:/run/frr/router/bgpd.vty,shut-none | tr -d '\0'; }
 list_next_hops() { ip -n router route show 198.51.100.7 | grep -oP 'via \K\S+' | sort | paste -sd ' '; }
-report() { echo "$1: bgpd has $(show 'ip bgp 198.51.100.7/32' | grep -oP 'Paths: \(\K\d+'), the kernel has $(list_next_hops)"; }
+report() { echo "$1: bgpd has $(show router bgpd 'ip bgp 198.51.100.7/32' | grep -oP 'Paths: \(\K\d+'), the kernel has $(list_next_hops)"; }
 ip netns add router
 for n in 1 2; do
   ip netns add lb$n

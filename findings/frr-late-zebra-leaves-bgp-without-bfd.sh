@@ -4,24 +4,11 @@
 #   effect. A failure of that neighbour is noticed only after the hold time.
 # Guessed: bgpd registers its BFD sessions when it connects to zebra.
 # Seen: the BFD session is up if zebra starts first. Otherwise bfdd never gets it, and bgpd shows its status as unknown.
-. "$(dirname "$0")/lib/debian.bash"
-kernel_install kernel forky 7.2um1
-guest_install root trixie frr=10.3-3+deb13u1 socat
-echo 'frrvty:x:1:root' >> "$WORK/root/etc/group"
+. "$(dirname "$0")/lib/frr.bash"
 
-seen=$(guest_run kernel root << 'GUEST'
-mkdir -p /var/lib/frr /var/tmp/frr
-start() {
-  local node=$1 daemon=$2
-  mkdir -p "/run/frr/$node"
-  ip netns exec "$node" "/usr/lib/frr/$daemon" -N "$node" -u root -g root -P 0 "${@:3}" > "$node.$daemon.log" 2>&1 &
-  until [[ -S /run/frr/$node/$daemon.vty ]]; do sleep 0.1; done
-}
-show() { printf 'enable\0show %s\0' "$3" | socat -t 0.5 - "UNIX-CONNECT:/run/frr/$1/$2.vty,shut-none" | tr -d '\0'; }
-start_bgpd() {
-  printf '%s\n' "router bgp $2" "bgp router-id 192.0.2.$2" "neighbor 192.0.2.$3 remote-as $3" "neighbor 192.0.2.$3 timers connect 1" \
-    "${4-}" > "$1.conf"
-  start "$1" bgpd -f "$PWD/$1.conf"
+seen=$(frr_run << 'GUEST'
+start_session() {
+  start_bgpd "$1" "$2" "bgp router-id 192.0.2.$2" "neighbor 192.0.2.$3 "{"remote-as $3",'timers connect 1'} "${@:4}"
 }
 attempt() {
   local order=$1 router=router-$1 director=director-$1
@@ -35,10 +22,10 @@ attempt() {
   sleep 1
   printf '%s\n' bfd 'peer 192.0.2.1' > bfd.conf
   start "$director" bfdd -f "$PWD/bfd.conf"
-  start_bgpd "$director" 2 1
+  start_session "$director" 2 1
   [[ $order == last ]] || { start "$router" zebra && sleep 1; }
   start "$router" bfdd
-  start_bgpd "$router" 1 2 'neighbor 192.0.2.2 bfd'
+  start_session "$router" 1 2 'neighbor 192.0.2.2 bfd'
   for _ in {1..40}; do show "$router" bgpd 'bgp neighbors' | grep -q 'state = Established' && break || sleep 0.2; done
   if [[ $order == last ]]; then
     # Both daemons try to connect once a second, so chance would decide which is first.

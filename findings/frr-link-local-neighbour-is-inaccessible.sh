@@ -20,7 +20,7 @@ start_bgp peer 8 'neighbor fe80::2 remote-as 3' 'neighbor fe80::2 '{'interface l
 start_bgp lb3 3 'neighbor fe80::1 remote-as 8' 'neighbor fe80::1 '{'interface wan','capability extended-nexthop'} \
   'address-family ipv4 unicast' "network $VIP/32"
 sleep 20
-paths=$(printf 'enable\0show ip bgp %s\0' $VIP/32 | socat -t 1 - UNIX-CONNECT:/run/frr/peer/bgpd.vty,shut-none | tr -d '\0')
+paths=$(show peer bgpd "ip bgp $VIP/32")
 echo "bgpd has $(grep -oP 'Paths: \(\K\d+' <<< "$paths"), $(grep -o -m 1 inaccessible <<< "$paths" || echo accessible)"
 echo "the kernel has [$(ip -n peer route show $VIP | grep -oP 'dev \K\S+')]"
 GUEST

@@ -13,7 +13,7 @@ report 'with the address'
 ip -n lb1 address del 2001:db8::7/128 dev wan
 sleep 20
 report 'without it'
-show "ip bgp $VIP/32" | grep inaccessible | grep -o '::ffff:[0-9.]*'
+show router bgpd "ip bgp $VIP/32" | grep inaccessible | grep -o '::ffff:[0-9.]*'
 GUEST
 )
 expect "$seen" << 'SEEN'

@@ -7,30 +7,19 @@
 # In the script:
 #   await_both                waits up to 20 s for the router to have both next hops
 #   report LABEL              prints the number of bgpd's paths to $VIP on the router, and the kernel's next hops
-# shellcheck source=debian.bash
-. "$(dirname "${BASH_SOURCE[0]}")/debian.bash"
-kernel_install kernel forky 7.2um1
-guest_install root trixie frr=10.3-3+deb13u1 socat
-echo 'frrvty:x:1:root' >> "$WORK/root/etc/group"
+# shellcheck source=frr.bash
+. "$(dirname "${BASH_SOURCE[0]}")/frr.bash"
 
 cat > "$WORK/prelude" << 'GUEST'
 VIP=198.51.100.7
-mkdir -p /var/lib/frr /var/tmp/frr
-start() {
-  local node=$1 daemon=$2
-  mkdir -p "/run/frr/$node"
-  ip netns exec "$node" "/usr/lib/frr/$daemon" -N "$node" -u root -g root -P 0 "${@:3}" > "$node.$daemon.log" 2>&1 &
-  until [[ -S /run/frr/$node/$daemon.vty && -S /run/frr/$node/zserv.api ]]; do sleep 0.1; done
-}
+PROFILE=datacenter
 start_bgp() {
   start "$1" zebra
-  printf '%s\n' 'frr defaults datacenter' "router bgp $2" "bgp router-id 10.0.0.$2" "${@:3}" > "$1.conf"
-  start "$1" bgpd -f "$PWD/$1.conf"
+  start_bgpd "$1" "$2" "bgp router-id 10.0.0.$2" "${@:3}"
 }
-show() { printf 'enable\0show %s\0' "$1" | socat -t 1 - UNIX-CONNECT:/run/frr/router/bgpd.vty,shut-none | tr -d '\0'; }
 list_next_hops() { ip -n router route show $VIP | grep -oP 'dev \K\S+' | sort | paste -sd ' '; }
 await_both() { for _ in {1..40}; do [[ $(list_next_hops) == *' '* ]] && break || sleep 0.5; done; }
-report() { echo "$1: bgpd has $(show "ip bgp $VIP/32" | grep -oP 'Paths: \(\K\d+'), the kernel has [$(list_next_hops)]"; }
+report() { echo "$1: bgpd has $(show router bgpd "ip bgp $VIP/32" | grep -oP 'Paths: \(\K\d+'), the kernel has [$(list_next_hops)]"; }
 ip netns add router
 ip -n router link set lo up
 for n in 1 2; do
@@ -46,5 +35,5 @@ await_both
 GUEST
 
 unnumbered_run() {
-  cat "$WORK/prelude" - | guest_run kernel root
+  cat "$WORK/prelude" - | frr_run
 }
