@@ -59,7 +59,7 @@ import { hasStandIn, listVipInstances } from './scripts.ts';
 import { getServiceSubject } from './services.ts';
 import { buildSourceMap } from './source-map.ts';
 import { withStrandedAddresses } from './stranded-addresses.ts';
-import { noteMachineSettings } from './surroundings.ts';
+import { findOneArmNat, noteMachineSettings } from './surroundings.ts';
 import { withUpstreams } from './upstreams.ts';
 import {
   findLoneInstances,
@@ -201,6 +201,7 @@ export function completeLab(model: Lab, entries: readonly Definition[], context:
     ...findLenientStandIns(resolved, [...collect('standIns'), ...context.scriptStandIns], context),
     ...reviewReplacedTrackers(resolved, collect('dependencies'), context),
     ...findLoneInstances(context),
+    ...findOneArmNat(resolved, context),
     ...findTwoWayScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),

@@ -4,14 +4,22 @@ import { findScriptTrace, getCommandEffects } from '../../cluster/script-effects
 import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
 import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, getNode, isIpvsSysctlEnabled } from '../../core/model/lookup.ts';
+import {
+  findNodeByAddress,
+  findSubnetLink,
+  getDirectors,
+  getNode,
+  isIpvsSysctlEnabled,
+} from '../../core/model/lookup.ts';
 import { findRouteClaim, type LabNode } from '../../core/model/node.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { formatList } from '../../core/text/format.ts';
-import { createFile, IPV4_FORWARDING_SYSCTLS, renderLines } from '../../nodes/base/node-config.ts';
+import { createFile, IPV4_FORWARDING_SYSCTLS, readFileText, renderLines } from '../../nodes/base/node-config.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import { hasWholeDeclarations } from '../declarations.ts';
-import { hasGuesses } from '../guesses.ts';
+import { findNodeGuess, hasGuesses } from '../guesses.ts';
 import { listRuleTexts } from '../hosts/host.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { maySetMark } from '../import/facts.ts';
@@ -237,4 +245,40 @@ export function findGuessedGateways(lab: Lab, { source }: DeriveContext): readon
       mayFail: 'cluster',
     },
   ];
+}
+
+/** Returns whether a director's rules or scripts may give the requests its own address as their source. */
+function mayRewriteSource(node: LabNode): boolean {
+  const texts = [node.setup, ...Object.values(node.files)].map((file) => readFileText(file));
+  return texts.some((text) => /\b(masquerade|snat)\b/i.test(text));
+}
+
+/** Returns whether the lab has made a director the gateway of a server that is in the VIP's own subnet. */
+function hasOneArmGateway(lab: Lab, { vip }: VirtualService, server: LabNode, { source }: DeriveContext): boolean {
+  const isStandIn = findNodeGuess(source, server.name)?.kind === 'server';
+  if (!isStandIn || !findSubnetLink(server, vip)) return false;
+  // A VRRP address without a service shows that the owner has planned for a gateway.
+  const isDirectorAddress = (address: string) =>
+    lab.services.some((service) => service.vip === address) || findNodeByAddress(lab, address)?.kind === 'director';
+  return server.routes.some(
+    (route) => route.via !== undefined && isDirectorAddress(route.via) && !findRouteClaim(server, route),
+  );
+}
+
+/**
+ * Finds NAT services whose servers are in the subnet of the VIP. With the subnet's usual gateway, their responses bypass the
+ * director and every request fails. The directors' files cannot show that, so such a lab cannot pass.
+ */
+export function findOneArmNat(lab: Lab, context: DeriveContext): readonly FileFinding[] {
+  const subject = 'gateway of the servers';
+  if (context.accepted.includes(subject) || getDirectors(lab).some(mayRewriteSource)) return [];
+  const affected = lab.services.find((service) =>
+    service.realServers
+      .filter(({ mode = service.mode }) => mode === 'nat' && !service.masquerades)
+      .some(({ node }) => hasOneArmGateway(lab, service, getNode(lab, node), context)),
+  );
+  if (!affected) return [];
+  const problem = `the NAT servers are in the subnet of ${affected.vip}, so they respond past the director unless it is their gateway, as the lab has assumed`;
+  const advice = `give a folder for each host, or if they have that route, add \`untested: ["${subject}"]\` to the lab file`;
+  return [{ id: 'files.tested', subject, verdict: 'inconclusive', actual: `${problem}; ${advice}` }];
 }

@@ -1,0 +1,47 @@
+import { expect, it } from 'vitest';
+import { importFixture } from '../../../support/import-fixtures.ts';
+
+const SUBJECT = 'gateway of the servers';
+const MASQUERADE = '*nat\n-A POSTROUTING -j MASQUERADE\nCOMMIT\n';
+
+const renderRules = (server: string, method = '-m') => `-A -t 10.0.0.100:80 -s rr
+-a -t 10.0.0.100:80 -r ${server}:80 ${method}
+`;
+const renderConfig = (vips: string) => `vrrp_instance VI_1 {
+  interface eth0
+  virtual_router_id 51
+  virtual_ipaddress {
+    ${vips}
+  }
+}
+virtual_server 10.0.0.100 80 {
+  lb_kind NAT
+  protocol TCP
+  real_server 10.0.0.21 80 {
+  }
+}
+`;
+
+function isDoubted(...args: Parameters<typeof importFixture>): boolean {
+  const { lab } = importFixture(...args);
+  return lab.findings?.some(({ subject, verdict }) => subject === SUBJECT && verdict === 'inconclusive') ?? false;
+}
+
+it.each([
+  ['a director', { rules: renderRules('10.0.0.21') }],
+  ['the VIP', { 'keepalived.conf': renderConfig('10.0.0.100') }],
+])("cannot pass NAT within the VIP's subnet by making %s the gateway", (_, files) =>
+  expect(isDoubted(files)).toBe(true),
+);
+
+it.each([
+  ['servers in another subnet', { rules: renderRules('10.1.0.21') }],
+  ['direct routing', { rules: renderRules('10.0.0.21', '-g') }],
+  ['masquerading', { rules: renderRules('10.0.0.21'), 'rules.v4': MASQUERADE }],
+  ['a VRRP address for the gateway', { 'keepalived.conf': renderConfig('10.0.0.100\n10.0.0.1') }],
+])('has no such doubt with %s', (_, files) => expect(isDoubted(files)).toBe(false));
+
+it('takes the word of the lab file', () => {
+  const edit = (yaml: string) => `${yaml}untested: [${SUBJECT}]\n`;
+  expect(isDoubted({ rules: renderRules('10.0.0.21') }, { edit })).toBe(false);
+});
