@@ -32,6 +32,8 @@ for folder in '' /sbin/ /usr/sbin/; do
   for name; do eval "$folder$name() { :; }"; done
 done
 sudo() { "$@"; }
+# A container's entry point ends with a daemon, and the builtin would not find the function that skips it.
+[ $# = 0 ] || exec() { [ $# = 0 ] || { "$@"; exit; }; }
 # Scripts save their rules there.
 mkdir -p /etc/iptables /etc/sysconfig
 # A script finds the files that it sources in its own folder.
@@ -44,8 +46,9 @@ cat "$errors"
 [ -n "$(nft list tables)" ] || { echo "$script has added no rule"; exit 1; }
 `;
 
-/** The lab builds the table and the addresses of an ipvsadm script itself. */
-const SKIPPED_PROGRAMS = 'ipvsadm ipvsadm-restore ifconfig ip route arping sysctl modprobe service systemctl';
+/** The lab builds the table and the addresses of an ipvsadm script itself, and starts the daemons. */
+const SKIPPED_PROGRAMS =
+  'ipvsadm ipvsadm-restore ifconfig ip route arping sysctl modprobe service systemctl keepalived ldirectord';
 
 const LOADERS: Readonly<Record<FirewallFormat, (path: string) => string>> = {
   ipset: (path) => `ipset restore -exist < ${path}`,
