@@ -46,7 +46,9 @@ export function isPlaybook(text: string): boolean {
 
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {
-  if (isPlaybook(text) || detectInstalledProgram(text)) return undefined;
+  const isManifest = /^apiVersion:/m.test(text);
+  // Each of these may have a configuration inside, which a program could not read as it is.
+  if (isManifest || isPlaybook(text) || detectInstalledProgram(text)) return undefined;
   return PROGRAMS.find((program) => program.recognizes(text));
 }
 

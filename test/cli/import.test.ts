@@ -33,11 +33,14 @@ virtual_server 10.0.0.100 81 { protocol TCP
 `;
 
 describe('lab import', () => {
-  it('does not take a playbook among the files for a lab file', async () => {
+  it.each([
+    ['an Ansible playbook', '- hosts: all\n  tasks:\n    - shell: pcs status\n'],
+    ['a YAML document', 'apiVersion: v1\ndata:\n  frr.conf: |\n    router bgp 65001\n'],
+  ])('does not take %s among the files for a lab file', async (description, text) => {
     writeFileSync(join(folder, 'one.conf'), conf(100));
-    writeFileSync(join(folder, 'site.yml'), '- hosts: all\n  tasks:\n    - shell: pcs status\n');
+    writeFileSync(join(folder, 'site.yml'), text);
     const { stdout, stderr } = await runLab(['validate', 'one.conf', 'site.yml'], NO_ENGINE);
-    expect(stdout + stderr).toContain('file site.yml: this is an Ansible playbook');
+    expect(stdout + stderr).toContain(`file site.yml: this is ${description}`);
   });
 
   it('writes a valid lab and reports guesses and anything that cannot be tested', async () => {

@@ -76,6 +76,9 @@ const HEARTBEAT_FILE = /^(deadtime \d|auth \d\s*$|\w\S*[ \t].*\b(IPaddr2?|ldirec
 
 function describeUnusedFile(text: string, caller: string | undefined): string {
   if (isPlaybook(text)) return 'this is an Ansible playbook; to run it on the nodes of a lab, see `lab docs ansible`';
+  const installed = detectInstalledProgram(text);
+  if (installed)
+    return `this script writes a configuration of ${installed.title ?? installed.name}; give the file that it has written`;
   if (HEARTBEAT_FILE.test(text))
     return 'this is a file of Heartbeat, which this lab does not run, so its failover is not tested; use blank nodes for that';
   if (/^net\.[\w.-]+ *=/m.test(text))
@@ -84,9 +87,6 @@ function describeUnusedFile(text: string, caller: string | undefined): string {
     return 'the lab does not run this unit; if it sets up the network at boot, give a folder for each host, or else leave it out';
   if (isCrontab(text))
     return 'the lab runs a cron job only if it starts every minute, and if its given script controls the VIPs or their programs';
-  const installed = detectInstalledProgram(text);
-  if (installed)
-    return `this script writes a configuration of ${installed.title ?? installed.name}; give the file that it has written`;
   const program = detectProgram(text);
   if (!program && readLooseInterfaces(text).length > 0)
     return "this file sets up interfaces, which the lab does only from a host's folder; give a folder for each host, or leave it out";

@@ -26,7 +26,6 @@ import { getRealPath, isFile, isFolder, pathExists, statEntry } from '../../../c
 import { quoteArgument } from '../../../core/util/shell.ts';
 import { readConfigText, tryReadConfigText } from '../../../programs/common/files.ts';
 import { formatImportWarning, toDisplayPath } from '../../../programs/common/notes.ts';
-import { isPlaybook } from '../../../programs/index.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
 import { renderReadScript } from '../../import/archive.ts';
@@ -233,7 +232,8 @@ export function importArguments(
   onRoles: (roles: readonly InputRole[]) => void = printRoles,
 ): readonly string[] {
   const { args, skipped, ...layout } = expandLooseFolders(given, options);
-  const files = args.filter(isImportable);
+  const isImport = args.some(isImportable);
+  const files = args.filter((argument) => isImportable(argument) || (isImport && isOtherYaml(argument)));
   const [first] = files;
   // Without one of its files, a lab would be another one, or have errors that mislead.
   for (const argument of args.filter((arg) => !files.includes(arg)))
@@ -302,9 +302,14 @@ function isImportable(argument: string): boolean {
 export function isConfigFile(argument: string): boolean {
   if (!isFile(argument) || listLabNames().includes(argument)) return false;
   const text = tryReadConfigText(argument, { allowOutside: true }) ?? 'lab:';
-  const isNetplan = /^network:/m.test(text);
-  const isOtherYaml = (isNetplan || isPlaybook(text)) && !/^(nodes|segments):/m.test(text);
-  return !/^lab:/m.test(text) && (isOtherYaml || !/\.ya?ml$/.test(argument));
+  const isNetplan = /^network:/m.test(text) && !/^(nodes|segments):/m.test(text);
+  return !/^lab:/m.test(text) && (isNetplan || !/\.ya?ml$/.test(argument));
+}
+
+/** Returns whether a file has none of a lab file's main keys, as a playbook or a Kubernetes manifest does. */
+function isOtherYaml(argument: string): boolean {
+  const text = isFile(argument) ? tryReadConfigText(argument, { allowOutside: true }) : undefined;
+  return text !== undefined && !/^(lab|nodes|segments):/m.test(text);
 }
 
 /** Puts the files listed in `--role` first and removes duplicates. */
