@@ -201,7 +201,6 @@ export function completeLab(model: Lab, entries: readonly Definition[], context:
     ...findLenientStandIns(resolved, [...collect('standIns'), ...context.scriptStandIns], context),
     ...reviewReplacedTrackers(resolved, collect('dependencies'), context),
     ...findLoneInstances(context),
-    ...findOneArmNat(resolved, context),
     ...findTwoWayScripts(context),
     ...findUnrequestedServices(resolved, context),
     ...findUnloadableRules(context),
@@ -212,6 +211,7 @@ export function completeLab(model: Lab, entries: readonly Definition[], context:
     ...obstacles,
     ...untestable,
     ...findIdleProxies(resolved, context),
+    ...findOneArmNat(resolved, context),
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key] ?? t.removalMs));

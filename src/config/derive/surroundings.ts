@@ -274,7 +274,9 @@ export function findOneArmNat(lab: Lab, context: DeriveContext): readonly FileFi
   if (context.accepted.includes(subject) || getDirectors(lab).some(mayRewriteSource)) return [];
   const affected = lab.services.find((service) =>
     service.realServers
-      .filter(({ mode = service.mode }) => mode === 'nat' && !service.masquerades)
+      .filter(
+        ({ mode = service.mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath) && !service.masquerades,
+      )
       .some(({ node }) => hasOneArmGateway(lab, service, getNode(lab, node), context)),
   );
   if (!affected) return [];

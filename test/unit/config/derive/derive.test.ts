@@ -508,7 +508,11 @@ describe('a backend of a proxy', () => {
   });
 
   it.each([
-    ['10.40.0.31 8080', 'NAT', ['inconclusive files.tested backend web']],
+    [
+      '10.40.0.31 8080',
+      'NAT',
+      ['inconclusive files.tested backend web', 'inconclusive files.tested gateway of the servers'],
+    ],
     ['10.40.0.11 80', 'DR', []],
   ])('behind the port of a virtual server is reached only as its real server (%s)', (server, mode, expected) => {
     const service = `virtual_server 10.40.0.100 80 {\n lb_algo rr\n lb_kind ${mode}\n protocol TCP\n real_server ${server} {\n }\n}\n`;

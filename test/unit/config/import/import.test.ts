@@ -372,7 +372,10 @@ virtual_server 10.0.0.100 80 { protocol TCP
       ['tcp', 80, false, ['10.0.0.2:80 dr', '10.0.0.3:80 nat']],
     ]);
     expect(lab.services[1]?.entry).toBeDefined();
-    expect(warnings).toEqual(Array(2).fill(expect.stringContaining('10.0.0.3 is set up for NAT')));
+    expect(warnings).toEqual([
+      ...Array(2).fill(expect.stringContaining('10.0.0.3 is set up for NAT')),
+      expect.stringContaining('the NAT servers are in the subnet of 10.0.0.100'),
+    ]);
   });
 
   it('falls back to NAT for a lowercase or unknown forwarding method', () => {

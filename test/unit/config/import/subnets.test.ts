@@ -10,10 +10,10 @@ const renderInstance = (id: number, device: string, vip: string, extra = '') =>
 const renderService = (vip: string, port: number, mode: string, server: string) =>
   `virtual_server ${vip} ${port} {\nlb_kind ${mode}\nprotocol TCP\nreal_server ${server} ${port} {\n}\n}\n`;
 
-/** Imports a file of which the lab tests everything. */
+/** Imports a file of which the lab tests everything. The gateway of NAT servers in the VIP's subnet is not in that file. */
 function importAll(...blocks: string[]): ImportedFixture {
   const imported = importFixture({ 'k.conf': blocks.join('') });
-  expect(imported.lab.findings).toEqual([]);
+  expect(imported.lab.findings?.filter(({ subject }) => subject !== 'gateway of the servers')).toEqual([]);
   return imported;
 }
 

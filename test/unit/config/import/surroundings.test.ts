@@ -66,7 +66,10 @@ it("does not vouch for a backup that lacks the route of its master's file", () =
   const service = renderService('10.0.0.100', 'lb_kind NAT');
   const master = renderInstance('interface eth0\n virtual_routes {\n 0.0.0.0/0 via 10.0.0.1\n }');
   const { lab, guesses } = importFixture({ 'a.conf': master + service, 'b.conf': renderInstance() + service });
-  expect(lab.findings).toMatchObject([{ subject: 'route default', verdict: 'inconclusive' }]);
+  expect(lab.findings).toMatchObject([
+    { subject: 'route default', verdict: 'inconclusive' },
+    { subject: 'gateway of the servers' },
+  ]);
   expect(guesses.join()).toContain('IP forwarding');
 });
 
