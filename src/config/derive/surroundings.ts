@@ -250,7 +250,7 @@ export function findGuessedGateways(lab: Lab, { source }: DeriveContext): readon
 /** Returns whether a director's rules or scripts may give the requests its own address as their source. */
 function mayRewriteSource(node: LabNode): boolean {
   const texts = [node.setup, ...Object.values(node.files)].map((file) => readFileText(file));
-  return texts.some((text) => /\b(masquerade|snat)\b/i.test(text));
+  return texts.some((text) => /^[^#\n]*\b(masquerade|snat)\b/im.test(text));
 }
 
 /** Returns whether the lab has made a director the gateway of a server that is in the VIP's own subnet. */

@@ -18,7 +18,11 @@ export function computePageDigest(text: string): number {
   return letters.reduce((digest, byte) => Math.imul(digest ^ byte, FNV_PRIME) >>> 0, FNV_OFFSET);
 }
 
-function identifiesHost(text: string, node: LabNode): boolean {
+/** A browser does not show these, and a class such as `btn-primary` names no role. */
+const MARKUP = /<(script|style)\b.*?<\/\1>|<!--.*?-->|<[^>]*>/gis;
+
+function identifiesHost(page: string, node: LabNode): boolean {
+  const text = page.replaceAll(MARKUP, ' ');
   const normalize = (words: string) => words.toLowerCase().replaceAll(/[\s_-]/g, '');
   const names = [node.name, ...getNodeAddresses(node)];
   return ROLE.test(text) || names.some((name) => normalize(text).includes(normalize(name)));

@@ -41,6 +41,11 @@ it.each([
   ['a VRRP address for the gateway', { 'keepalived.conf': renderConfig('10.0.0.100\n10.0.0.1') }],
 ])('has no such doubt with %s', (_, files) => expect(isDoubted(files)).toBe(false));
 
+it('does not take a comment for masquerading', () => {
+  const firewall = MASQUERADE.replace('-A', '-A POSTROUTING -j ACCEPT\n# -A');
+  expect(isDoubted({ rules: renderRules('10.0.0.21'), 'rules.v4': firewall })).toBe(true);
+});
+
 it('takes the word of the lab file', () => {
   const edit = (yaml: string) => `${yaml}untested: [${SUBJECT}]\n`;
   expect(isDoubted({ rules: renderRules('10.0.0.21') }, { edit })).toBe(false);
