@@ -10,7 +10,7 @@ const FNV_OFFSET = 2_166_136_261;
 const FNV_PRIME = 16_777_619;
 
 const PAGE_PATH = /\.(html?|txt)$/;
-const ROLE = /\b(master|primary|backup|slave|secondary|standby)\b/i;
+const ROLES = ['master', 'primary', 'backup', 'slave', 'secondary', 'standby'];
 
 /** Returns the digest that a client reports for a static page: FNV-1a of its letters (images/node/src/common/response.c). */
 export function computePageDigest(text: string): number {
@@ -21,26 +21,40 @@ export function computePageDigest(text: string): number {
 /** A browser does not show these, and a class such as `btn-primary` names no role. */
 const MARKUP = /<(script|style)\b.*?<\/\1>|<!--.*?-->|<[^>]*>/gis;
 
-function identifiesHost(page: string, node: LabNode): boolean {
+/** Lists the roles, and the name and addresses of its host, that a page shows as whole words. */
+function listLabels(page: string, node: LabNode): readonly string[] {
   const text = page.replaceAll(MARKUP, ' ');
-  const normalize = (words: string) => words.toLowerCase().replaceAll(/[\s_-]/g, '');
-  const names = [node.name, ...getNodeAddresses(node)];
-  return ROLE.test(text) || names.some((name) => normalize(text).includes(normalize(name)));
+  return [...ROLES, node.name, ...getNodeAddresses(node)].filter((label) => {
+    // The host web-1 may call itself "Web 1" or "web1".
+    const parts = label.split(/[_-]|(?<=[a-z])(?=\d)/i).map((part) => RegExp.escape(part));
+    return new RegExp(`\\b${parts.join('[\\s_-]?')}\\b`, 'i').test(text);
+  });
 }
 
-function listHostPages(node: LabNode) {
+interface HostPage {
+  readonly path: string;
+  readonly digest: number;
+  readonly labels: readonly string[];
+}
+
+function listHostPages(node: LabNode): readonly HostPage[] {
   return Object.entries(node.files)
     .filter(([path]) => PAGE_PATH.test(path))
     .map(([path, file]) => ({ path, text: readFileText(file) }))
-    .filter(({ text }) => identifiesHost(text, node))
-    .map(({ path, text }) => ({ path, digest: computePageDigest(text) }));
+    .map(({ path, text }) => ({ path, digest: computePageDigest(text), labels: listLabels(text, node) }));
 }
 
 const listDirectorPages = memoize((lab: Lab) => getDirectors(lab).flatMap(listHostPages));
 
-/** Returns whether a response is one director's version of a page that another has sent, and each version names its host. */
+/** A word that both versions have, as in "online backup", does not tell the hosts apart. */
+function areLabelledVersions(first: HostPage, second: HostPage): boolean {
+  const hasOwnLabel = (page: HostPage, other: HostPage) => page.labels.some((label) => !other.labels.includes(label));
+  return first.path === second.path && hasOwnLabel(first, second) && hasOwnLabel(second, first);
+}
+
+/** Returns whether a response is one director's version of a page that another has sent, and each version names its host or role. */
 export function isPageOfOtherHost(lab: Lab, digest: number, knownDigests: readonly number[]): boolean {
   const pages = listDirectorPages(lab);
-  const knownPaths = pages.filter((page) => knownDigests.includes(page.digest)).map(({ path }) => path);
-  return pages.some((page) => page.digest === digest && knownPaths.includes(page.path));
+  const knownPages = pages.filter((page) => knownDigests.includes(page.digest));
+  return pages.some((page) => page.digest === digest && knownPages.some((known) => areLabelledVersions(page, known)));
 }

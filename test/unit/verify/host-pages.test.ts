@@ -27,6 +27,8 @@ it.each([
   ['master', 'backup', 'index.html', true],
   ['This is LEFT', 'It works', 'index.html', false],
   ['Shop', 'Old shop', 'index.html', false],
+  ['Online backup for 5 euros', 'Online backup for 9 euros', 'index.html', false],
+  ['Leftovers', 'Copyright', 'index.html', false],
   ['<a class="btn-primary">Shop</a>', '<a class="btn-primary">Old shop</a>', 'index.html', false],
   ['This is LEFT', 'This is RIGHT', 'error.html', false],
 ])('after %j, accepts %j from %s: %s', (first, second, path, isAccepted) => {
