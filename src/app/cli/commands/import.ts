@@ -232,8 +232,7 @@ export function importArguments(
   onRoles: (roles: readonly InputRole[]) => void = printRoles,
 ): readonly string[] {
   const { args, skipped, ...layout } = expandLooseFolders(given, options);
-  const isImport = args.some(isImportable);
-  const files = args.filter((argument) => isImportable(argument) || (isImport && isOtherYaml(argument)));
+  const files = listImportedArguments(args);
   const [first] = files;
   // Without one of its files, a lab would be another one, or have errors that mislead.
   for (const argument of args.filter((arg) => !files.includes(arg)))
@@ -289,6 +288,12 @@ export function importVersions(versions: Versions<readonly string[]>, labFile: s
     writeLab(versions[version], { file, lab, isMovable: false }, { ...options, versions });
     return file;
   });
+}
+
+/** Lists the arguments that a lab is imported from. Other YAML is among them only if there is something to import. */
+export function listImportedArguments(args: readonly string[]): readonly string[] {
+  if (!args.some(isImportable)) return [];
+  return args.filter((argument) => isImportable(argument) || isOtherYaml(argument));
 }
 
 /** Returns whether an argument is a configuration file, or has the folders of hosts and is no lab. */

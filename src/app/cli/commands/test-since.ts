@@ -40,7 +40,7 @@ import { listLabFiles, listUnloadedFiles, OldFiles } from '../old-files.ts';
 import { withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
 import { traceRuleScripts } from '../trace-rules.ts';
-import { importSingleLab, importVersions, isConfigFile } from './import.ts';
+import { importSingleLab, importVersions, isConfigFile, listImportedArguments } from './import.ts';
 import { getRunSettings, type TestCommandOptions, toFlagName } from './test-options.ts';
 
 const CONFLICTING_FLAGS = [
@@ -83,7 +83,7 @@ export async function testSince(
       "give the directors' configuration files instead",
     );
   const { args: expanded, unknownFiles } = expandLooseFolders(args, options);
-  const configs = expanded.filter(isConfigFile);
+  const configs = listImportedArguments(expanded);
   const oldFiles = new OldFiles(since, configs[0] ? configs : [findLabFile(argument)], options);
   try {
     oldFiles.complete(current);
