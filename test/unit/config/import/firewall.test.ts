@@ -116,6 +116,14 @@ it.each([
   expect(spawnSync('bash', ['-O', 'extglob', 'runner', './rules'], options).status).toBe(code);
 });
 
+it('ends a script at `exec keepalived` without starting the daemon', () => {
+  const rules = 'iptables -A INPUT -j ACCEPT\nexec keepalived --dont-fork\niptables -A INPUT -j BAD\n';
+  const cwd = writeTempFiles({ runner: FAKE_PROGRAMS + SCRIPT_RUNNER, rules });
+  const options = { cwd, env: { ...process.env, TMPDIR: cwd }, encoding: 'utf8' } as const;
+  const result = spawnSync('bash', ['-O', 'extglob', 'runner', './rules', 'keepalived'], options);
+  expect(result).toMatchObject({ status: 0, stdout: 'ok\n' });
+});
+
 it.each([
   '. ./ports.env',
   'source ports.env # the ports',
