@@ -51,15 +51,15 @@ import { findAdaptedFiles, findIdleProxies, findVersionFallbacks, reviewBackends
 import { noteReloadedRoutes } from './reloads.ts';
 import { findSchedulerConflicts } from './repeated-services.ts';
 import { reviewResponses } from './responses.ts';
-import { reviewRouting } from './routing.ts';
 import { noteClientRoutes } from './routing-doubts.ts';
+import { reviewRouting } from './routing-review.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findLenientStandIns, reviewReplacedTrackers } from './script-doubts.ts';
 import { hasStandIn, listVipInstances } from './scripts.ts';
 import { getServiceSubject } from './services.ts';
 import { buildSourceMap } from './source-map.ts';
 import { withStrandedAddresses } from './stranded-addresses.ts';
-import { findOneArmNat, noteMachineSettings } from './surroundings.ts';
+import { noteMachineSettings, withOneArmNatFinding } from './surroundings.ts';
 import { withUpstreams } from './upstreams.ts';
 import {
   findLoneInstances,
@@ -211,7 +211,6 @@ export function completeLab(model: Lab, entries: readonly Definition[], context:
     ...obstacles,
     ...untestable,
     ...findIdleProxies(resolved, context),
-    ...findOneArmNat(resolved, context),
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key] ?? t.removalMs));
@@ -280,7 +279,7 @@ export function completeLab(model: Lab, entries: readonly Definition[], context:
       },
     }),
   };
-  const described = withJobTimers(configuredLab, context);
+  const described = withJobTimers(withOneArmNatFinding(configuredLab, context), context);
   const lab = withMachineFacts(described, context);
   const tested = context.file.scenario
     ? lab

@@ -7,6 +7,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
   findSubnetLink,
+  findVrrpInstanceByAddress,
   getDirectors,
   getNode,
   isIpvsSysctlEnabled,
@@ -253,34 +254,45 @@ function mayRewriteSource(node: LabNode): boolean {
   return texts.some((text) => /^[^#\n]*\b(masquerade|snat)\b/im.test(text));
 }
 
-/** Returns whether the lab has made a director the gateway of a server that is in the VIP's own subnet. */
+/** Returns whether the lab has chosen the gateway of a server that is in the VIP's own subnet. */
 function hasOneArmGateway(lab: Lab, { vip }: VirtualService, server: LabNode, { source }: DeriveContext): boolean {
   const isStandIn = findNodeGuess(source, server.name)?.kind === 'server';
   if (!isStandIn || !findSubnetLink(server, vip)) return false;
-  // A VRRP address without a service shows that the owner has planned for a gateway.
   const isDirectorAddress = (address: string) =>
-    lab.services.some((service) => service.vip === address) || findNodeByAddress(lab, address)?.kind === 'director';
+    findVrrpInstanceByAddress(lab, address) !== undefined ||
+    lab.services.some((service) => service.vip === address) ||
+    findNodeByAddress(lab, address)?.kind === 'director';
   return server.routes.some(
     (route) => route.via !== undefined && isDirectorAddress(route.via) && !findRouteClaim(server, route),
   );
 }
 
 /**
- * Finds NAT services whose servers are in the subnet of the VIP. With the subnet's usual gateway, their responses bypass the
- * director and every request fails. The directors' files cannot show that, so such a lab cannot pass.
+ * Adds a finding for NAT services whose servers are in the subnet of the VIP. With the subnet's usual gateway, their responses
+ * bypass the director and every request fails. The directors' files cannot show that, so such a lab cannot pass unless they
+ * masquerade. If a rule may do so, the finding waits until the running lab has shown whether it applies to these services.
  */
-export function findOneArmNat(lab: Lab, context: DeriveContext): readonly FileFinding[] {
+export function withOneArmNatFinding(lab: Lab, context: DeriveContext): Lab {
   const subject = 'gateway of the servers';
-  if (context.accepted.includes(subject) || getDirectors(lab).some(mayRewriteSource)) return [];
-  const affected = lab.services.find((service) =>
+  if (context.accepted.includes(subject)) return lab;
+  const affected = lab.services.filter((service) =>
     service.realServers
       .filter(
         ({ mode = service.mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath) && !service.masquerades,
       )
       .some(({ node }) => hasOneArmGateway(lab, service, getNode(lab, node), context)),
   );
-  if (!affected) return [];
-  const problem = `the NAT servers are in the subnet of ${affected.vip}, so they respond past the director unless it is their gateway, as the lab has assumed`;
-  const advice = `give a folder for each host, or if they have that route, add \`untested: ["${subject}"]\` to the lab file`;
-  return [{ id: 'files.tested', subject, verdict: 'inconclusive', actual: `${problem}; ${advice}` }];
+  const [first] = affected;
+  if (!first) return lab;
+  const problem = `NAT within the subnet of ${first.vip} works only if the director is their gateway, as the lab has assumed`;
+  const advice = `give the servers' folders, or add \`untested: ["${subject}"]\` to the lab file`;
+  const finding: FileFinding = {
+    id: 'files.tested',
+    subject,
+    verdict: 'inconclusive',
+    actual: `${problem}; ${advice}`,
+  };
+  if (getDirectors(lab).some(mayRewriteSource))
+    return { ...lab, expectedMasquerading: { services: affected.map(({ name }) => name), finding } };
+  return { ...lab, findings: [...(lab.findings ?? []), finding] };
 }

@@ -19,6 +19,18 @@ const CONNTRACK_SYSCTL = '/proc/sys/net/ipv4/vs/conntrack';
  * The verdict lists this as an assumption.
  */
 export async function discoverMasquerading(executor: LabExecutor, lab: Lab): Promise<Lab> {
+  return checkExpectedMasquerading(await markMasqueradingServices(executor, lab));
+}
+
+/** Adds the finding for the services that need masquerading, unless each of them was seen to have it. */
+export function checkExpectedMasquerading({ expectedMasquerading, ...lab }: Lab): Lab {
+  if (!expectedMasquerading) return lab;
+  const { services, finding } = expectedMasquerading;
+  const isMissing = lab.services.some(({ name, masquerades }) => services.includes(name) && !masquerades);
+  return isMissing ? { ...lab, findings: [...(lab.findings ?? []), finding] } : lab;
+}
+
+async function markMasqueradingServices(executor: LabExecutor, lab: Lab): Promise<Lab> {
   const candidates = lab.startsUnconfigured ? [] : lab.services.filter(mayMasquerade);
   const readSysctl = ({ name }: { readonly name: string }) =>
     executor.run(name, ['cat', CONNTRACK_SYSCTL]).catch(ignoreObservationError);

@@ -140,6 +140,7 @@ const LAB_FIELDS: FieldRules<Lab> = {
   replacedTrackers: 'keep',
   partStarts: 'keep',
   findings: 'keep',
+  expectedMasquerading: 'omit',
   inventedParts: 'keep',
   rateLimitStatus: 'keep',
   proxyTimers: 'keep',

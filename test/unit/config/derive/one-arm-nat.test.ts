@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { checkExpectedMasquerading } from '../../../../src/verify/actions/discover-masquerading.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 
 const SUBJECT = 'gateway of the servers';
@@ -30,6 +31,7 @@ function isDoubted(...args: Parameters<typeof importFixture>): boolean {
 it.each([
   ['a director', { rules: renderRules('10.0.0.21') }],
   ['the VIP', { 'keepalived.conf': renderConfig('10.0.0.100') }],
+  ['another VRRP address', { 'keepalived.conf': renderConfig('10.0.0.100\n10.0.0.1') }],
 ])("cannot pass NAT within the VIP's subnet by making %s the gateway", (_, files) =>
   expect(isDoubted(files)).toBe(true),
 );
@@ -38,8 +40,16 @@ it.each([
   ['servers in another subnet', { rules: renderRules('10.1.0.21') }],
   ['direct routing', { rules: renderRules('10.0.0.21', '-g') }],
   ['masquerading', { rules: renderRules('10.0.0.21'), 'rules.v4': MASQUERADE }],
-  ['a VRRP address for the gateway', { 'keepalived.conf': renderConfig('10.0.0.100\n10.0.0.1') }],
 ])('has no such doubt with %s', (_, files) => expect(isDoubted(files)).toBe(false));
+
+it.each([
+  [true, []],
+  [false, [SUBJECT]],
+])('lets the running lab decide about a rule that may masquerade: %s', (masquerades, subjects) => {
+  const { lab } = importFixture({ rules: renderRules('10.0.0.21'), 'rules.v4': MASQUERADE });
+  const observed = { ...lab, services: lab.services.map((service) => ({ ...service, masquerades })) };
+  expect(checkExpectedMasquerading(observed).findings?.map(({ subject }) => subject)).toEqual(subjects);
+});
 
 it('does not take a comment for masquerading', () => {
   const firewall = MASQUERADE.replace('-A', '-A POSTROUTING -j ACCEPT\n# -A');
