@@ -315,7 +315,30 @@ const OWN_RUN_CASES: readonly Case[] = [
   },
 ];
 
+/** NAT to a server in the VIP's subnet, with a rule that masquerades what goes to `network`. */
+const renderOneArmNat = (network: string): Files => ({
+  'lvs.sh': `#!/bin/sh
+sysctl -w net.ipv4.ip_forward=1 net.ipv4.vs.conntrack=1
+iptables -t nat -A POSTROUTING -d ${network} -j MASQUERADE
+ipvsadm -A -t 10.40.0.100:80 -s rr
+ipvsadm -a -t 10.40.0.100:80 -r 10.40.0.21 -m
+`,
+});
+
 const FIREWALL_CASES: readonly Case[] = [
+  {
+    title: 'NAT in one subnet passes if the requests are masqueraded',
+    live: true,
+    files: renderOneArmNat('10.40.0.0/24'),
+    code: 0,
+  },
+  {
+    title: 'NAT in one subnet is inconclusive if only other traffic is masqueraded',
+    live: true,
+    files: renderOneArmNat('172.17.0.0/16'),
+    code: 3,
+    stdout: /only if the director is their gateway/,
+  },
   {
     title: "the firewall is refused at boot if it names keepalived's interface",
     live: true,
