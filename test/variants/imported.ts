@@ -77,6 +77,16 @@ const renderAnycast = (policy = 'no bgp ebgp-requires-policy') =>
   `router bgp 64512\n ${policy}\n neighbor 10.41.0.1 remote-as 64513\n network 192.0.2.53/32\n`;
 const MAIN_HAPROXY_CFG = `global\n  maxconn 100\n${HAPROXY_CFG}`;
 
+/** These work in the lab, which has made the director the servers' gateway, so they are inconclusive. */
+const ONE_SUBNET_NAT: readonly Case[] = [
+  ['ipv6-nat', renderIpv6Pair('NAT'), /passed health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
+  [
+    'ops-nat',
+    { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
+    /passed health\.removed/,
+  ],
+];
+
 const WORKING: readonly Case[] = [
   [
     'bird',
@@ -118,13 +128,7 @@ const WORKING: readonly Case[] = [
   ],
   ['namespace', renderPair((p) => `net_namespace front\n${renderInstance(p)}`), /the network namespace front, by/],
   ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /passed health\.result/],
-  ['ipv6-nat', renderIpv6Pair('NAT'), /passed health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
   ['port', renderTrackingPair('/usr/bin/nc -z localhost 5432', 'weight -60'), /program on port 5432, by a web server/],
-  [
-    'ops-nat',
-    { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
-    /passed health\.removed/,
-  ],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
     'script',
@@ -595,5 +599,6 @@ export const IMPORTED_VARIANTS = [
   toStepVariant(SKIPPED_FRR_STATEMENT, 1),
   ...MISLEADING.map((c) => toStepVariant(c)),
   ...WORKING.map((c) => toVariant(c, 0)),
+  ...ONE_SUBNET_NAT.map((c) => toVariant(c, 3)),
   ...BROKEN.map((c) => toVariant(c, 1)),
 ];
