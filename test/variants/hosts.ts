@@ -161,6 +161,16 @@ export const HOST_VARIANTS: readonly Variant[] = [
     /^(?![\s\S]*keeps its traffic)[\s\S]*with ExaBGP/,
     'responds correctly|unbound on ns1 is stopped',
   ),
+  {
+    ...testFolders(
+      'a process of ExaBGP that prints nothing is reported with its own error',
+      buildExabgpHosts('python3 -c "raise SystemExit(7)"'),
+      3,
+      /because\s+it\s+exits\s+with\s+7/,
+      'responds correctly',
+    ),
+    live: true,
+  },
   testFolders(
     'a unit withdraws the VIP of a killed stand-in',
     buildAnycastHosts({ ...HEALTH_CHECK, ...WITHOUT_UNBOUND }),

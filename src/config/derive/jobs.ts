@@ -117,7 +117,7 @@ function noteJob(job: DerivedJob, { notes }: DeriveContext): void {
     const outcome = helper ? 'announced the routes' : 'tested the rest';
     const text = `the lab has ${outcome} without ${helper ? `the process ${name}` : name}, because ${error}`;
     notes.omit(helper?.location ?? { file: unit.path, line: 1 }, text, `program ${name}`);
-    notes.invent(undefined, { kind: 'setting', description: `the absence of ${name}`, mayFail: 'cluster' });
+    notes.invent(undefined, { kind: 'setting', description: `the absence of the program ${name}`, mayFail: 'cluster' });
   }
   if (!isRunning) return;
   if (helper) {

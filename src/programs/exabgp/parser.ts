@@ -33,7 +33,10 @@ function toFileStatement(target: string, { path, bytes }: SourceFile): ConfigSta
 /** Finds the files that a command names, and those that these name in turn. */
 function findNamedFiles([program = '', ...args]: readonly string[], files: ProgramFiles): Block {
   const listPaths = (text: string) => text.match(/(?<![\w./:])\/(?!dev\/|proc\/|sys\/)[\w.@+-]+(\/[\w.@+-]+)+/g) ?? [];
-  const paths = new Set(listPaths([resolveProgram(program), ...args].join(' ')));
+  const words = [resolveProgram(program), ...args];
+  // In a script, a path such as /health is more likely part of a URL.
+  const rootFiles = words.filter((word) => /^\/[\w.@+-]+$/.test(word));
+  const paths = new Set([...listPaths(words.join(' ')), ...rootFiles]);
   const found: ConfigStatement[] = [];
   // The loop also visits the paths that it adds.
   for (const path of paths) {

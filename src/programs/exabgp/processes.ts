@@ -148,8 +148,11 @@ function listScriptAnnouncements(lines: readonly string[]): readonly Announcemen
 /** A script usually waits for a few seconds before its first check. */
 const SCRIPT_START_DELAY_MS = 10_000;
 
-/** Takes the place of ExaBGP: it acknowledges commands, and passes each to `echo`, so that a trace has it. */
-const REHEARSAL_STREAMS = String.raw`< <(while echo done; do /bin/sleep 0.2; done) > >(xargs -d '\n' -n 1 echo)`;
+/**
+ * Takes the place of ExaBGP: it acknowledges commands, and passes each to `echo`, so that a trace has it. A search for `echo` in
+ * PATH would look like a program that the process lacks.
+ */
+const REHEARSAL_STREAMS = String.raw`< <(while echo done; do /bin/sleep 0.2; done) > >(xargs -r -d '\n' -n 1 /bin/echo)`;
 
 function readScript(name: string, run: ConfigStatement): ExabgpProcess {
   const [, program = '', ...args] = run.tokens;

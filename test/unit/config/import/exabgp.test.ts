@@ -50,6 +50,12 @@ it.each([
   expect(Object.keys(getNode(lab, 'lb1').files)).toContain(`/etc/exabgp/${name}`);
 });
 
+it('finds a script that runs from the root folder', () => {
+  const files = { 'exabgp.conf': render('python3 /watch.py'), 'watch.py': 'print("announce route 192.0.2.7/32")\n' };
+  const { lab } = importFixture(files, { confs: ['exabgp.conf'] });
+  expect(Object.keys(getNode(lab, 'lb1').files)).toContain('/watch.py');
+});
+
 it('announces the routes of a script that was not given, and cannot pass', () => {
   const files = { 'exabgp.conf': render('/opt/watch.py 192.0.2.7/32') };
   expect(readNodeFile(files)).toContain('run /usr/local/lib/exabgp-stand-in 192.0.2.7/32;');
