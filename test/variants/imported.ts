@@ -77,14 +77,11 @@ const renderAnycast = (policy = 'no bgp ebgp-requires-policy') =>
   `router bgp 64512\n ${policy}\n neighbor 10.41.0.1 remote-as 64513\n network 192.0.2.53/32\n`;
 const MAIN_HAPROXY_CFG = `global\n  maxconn 100\n${HAPROXY_CFG}`;
 
-/** These work in the lab, which has made the director the servers' gateway, so they are inconclusive. */
-const ONE_SUBNET_NAT: readonly Case[] = [
-  ['ipv6-nat', renderIpv6Pair('NAT'), /passed health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
-  [
-    'ops-nat',
-    { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
-    /passed health\.removed/,
-  ],
+/** It works in the lab, which has made the director the servers' gateway, so it is inconclusive. */
+const ONE_PACKET_NAT: Case = [
+  'ops-nat',
+  { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
+  /passed health\.removed/,
 ];
 
 const WORKING: readonly Case[] = [
@@ -254,6 +251,11 @@ const WORKING: readonly Case[] = [
 ];
 
 const BROKEN: readonly Case[] = [
+  [
+    'ipv6-nat',
+    renderIpv6Pair('NAT'),
+    /passed health\.check.*\n.*\n.*lb1 \(fd00:40::100\)[\s\S]*still sends to the MAC address of lb2/,
+  ],
   [
     'long-preempt-delay',
     { 'a.conf': renderInstance(100, 'preempt_delay 1800') },
@@ -592,6 +594,7 @@ export const IMPORTED_VARIANTS = [
   ...COMPUTED_RULE_VARIANTS,
   SECOND_CONTRACT_FAILS,
   toVariant(POOLED_BACKENDS, 3),
+  toVariant(ONE_PACKET_NAT, 3),
   ONE_FAILING_SERVICE,
   toStepVariant(LEARNED_ROUTE),
   toStepVariant(BABEL_FILE),
@@ -599,6 +602,5 @@ export const IMPORTED_VARIANTS = [
   toStepVariant(SKIPPED_FRR_STATEMENT, 1),
   ...MISLEADING.map((c) => toStepVariant(c)),
   ...WORKING.map((c) => toVariant(c, 0)),
-  ...ONE_SUBNET_NAT.map((c) => toVariant(c, 3)),
   ...BROKEN.map((c) => toVariant(c, 1)),
 ];
