@@ -254,7 +254,7 @@ const BROKEN: readonly Case[] = [
   [
     'ipv6-nat',
     renderIpv6Pair('NAT'),
-    /passed health\.check.*\n.*\n.*lb1 \(fd00:40::100\)[\s\S]*still sends to the MAC address of lb2/,
+    /passed health\.check.*\n.*\n.*lb1 \(fd00:40::100\)[\s\S]*is still lb2, although lb1 is master[\s\S]*garp_master_refresh/,
   ],
   [
     'long-preempt-delay',

@@ -80,9 +80,12 @@ export function askWrongDirector(
     return [{ cause: 'neighbour', node: owner, text }];
   }
   const cloudText = `${vrrp?.name} is master, but the cloud segment ${segment} still delivers ${dst} to ${to}`;
+  const staleText = `the next hop for ${dst} is still ${to}, although ${owner} is master`;
+  // After a partition, the master that keeps its role announces nothing.
+  const hint = 'make the master repeat its announcement, as with a short `garp_master_refresh`';
   const stale: Suspect = findFloatingAddress(lab, dst)
     ? { cause: 'cloud', node: owner, text: cloudText }
-    : { cause: 'neighbour', node: from, text: `the next hop for ${dst} is still ${to}, although ${owner} is master` };
+    : { cause: 'neighbour', node: from, text: staleText, ...(incident.healedFault?.kind === 'partition' && { hint }) };
   return [
     ...incident.findSuspects([from], 'neighbour'),
     ...incident.findSuspects([to], 'duplicate-address'),

@@ -223,23 +223,13 @@ function askGateway(incident: Incident, { frame, from, to }: Hop, balancer: stri
   const addresses = incident.findSuspects(directors, 'vrrp-address');
   if (!isApart || !incident.isFaulty(to) || addresses.length > 0) {
     const suspects = [...addresses, ...askElection(incident)];
-    return suspects.length > 0 ? suspects : askStaleGateway(incident, { frame, from, to }, nextHop, balancer);
+    // If the old master routes the responses to health checks on, TCP keeps confirming the server's entry (RFC 4861 §7.3.1).
+    const toGateway = { frame: { ...frame, dst: nextHop }, from, to };
+    return suspects.length > 0 ? suspects : askWrongDirector(incident, toGateway);
   }
   const text = `${gateway.name} has not failed over with ${front.name}, so the real servers reply to the wrong director`;
   const hint = 'put both instances in a vrrp_sync_group (`sync` in a lab file)';
   return [{ cause: 'vrrp-sync', node: to, text, keywords: ['vrrp_instance', gateway.name], hint }];
-}
-
-/**
- * Does a server still send to the director that has given up its gateway address? If that director routes the responses to health
- * checks back to the master, TCP keeps confirming the entry, and it never expires (RFC 4861 §7.3.1).
- */
-function askStaleGateway(incident: Incident, { from, to }: Hop, gateway: string, master: string): readonly Suspect[] {
-  if (incident.hasAddress(to, gateway) || !incident.hasAddress(master, gateway)) return [];
-  const text = `the real servers' gateway ${gateway} is back, but ${from} still sends to the MAC address of ${to}`;
-  const hint =
-    'make the master repeat its announcement, as with `higher_prio_send_advert true` or `garp_master_refresh`';
-  return [{ cause: 'neighbour', node: master, text, keywords: ['vrrp_instance'], hint }];
 }
 
 export function askReplySource({ target }: Incident, node: string, source: string): readonly Suspect[] {
