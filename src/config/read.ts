@@ -351,10 +351,14 @@ function loadLabFile(file: string, options: ReadOptions): Result<LabFile, readon
 /** Returns a lab whose findings and caveats do not advise editing a lab file that the user does not have. */
 function withImportAdvice(lab: Lab, labFile: string): Lab {
   if (!isImportedOnTheFly(labFile)) return lab;
-  const { findings, caveats } = lab;
+  const { findings, expectedMasquerading, caveats } = lab;
+  const advise = (finding: FileFinding) => ({ ...finding, actual: adviseImport(finding.actual) });
   return {
     ...lab,
-    ...(findings && { findings: findings.map((finding) => ({ ...finding, actual: adviseImport(finding.actual) })) }),
+    ...(findings && { findings: findings.map(advise) }),
+    ...(expectedMasquerading && {
+      expectedMasquerading: expectedMasquerading.map(({ service, finding }) => ({ service, finding: advise(finding) })),
+    }),
     ...(caveats && { caveats: mapStrings(caveats, adviseImport) }),
   };
 }

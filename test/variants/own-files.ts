@@ -337,7 +337,7 @@ const FIREWALL_CASES: readonly Case[] = [
     live: true,
     files: renderOneArmNat('172.17.0.0/16'),
     code: 3,
-    stdout: /only if the director is their gateway/,
+    stdout: /gateway of the servers: NAT within/,
   },
   {
     title: "the firewall is refused at boot if it names keepalived's interface",

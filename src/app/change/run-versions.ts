@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { getRequestLabel, mapVersions, type Versions } from '../../core/model/change.ts';
+import { withoutFindings } from '../../core/model/findings.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
 import { ALIKE_SERVICES } from '../../core/model/service-classes.ts';
@@ -131,11 +132,11 @@ function listBrokenServices({ results }: VersionRun): readonly string[] {
 }
 
 /** Returns a lab with only these steps, and without the broken services. Its findings have been reported already. */
-function selectSteps({ findings: _, ...lab }: Lab, stepKeys: readonly string[], brokenLabels: readonly string[]): Lab {
+function selectSteps(lab: Lab, stepKeys: readonly string[], brokenLabels: readonly string[]): Lab {
   const scenario = lab.scenario.filter((step) => stepKeys.includes(getStepKey(lab, step)));
   const working = listServices(lab).filter((service) => !brokenLabels.includes(getRequestLabel(service)));
   const names = working.map(({ name }) => name);
-  return selectServices({ ...lab, scenario }, names);
+  return selectServices({ ...withoutFindings(lab), scenario }, names);
 }
 
 function replaceSteps(run: VersionRun, stepKeys: readonly string[], rerun: VersionRun): VersionRun {

@@ -2,6 +2,8 @@
 
 import { findScriptTrace, getCommandEffects } from '../../cluster/script-effects.ts';
 import { extendNode, SAFE_NAME } from '../../cluster/stand-ins.ts';
+import { toFact } from '../../core/model/facts.ts';
+import { withMasqueradingFinding } from '../../core/model/findings.ts';
 import type { InventedPart } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -14,7 +16,6 @@ import {
 } from '../../core/model/lookup.ts';
 import { findRouteClaim, type LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
-import type { FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { formatList } from '../../core/text/format.ts';
 import { createFile, IPV4_FORWARDING_SYSCTLS, readFileText, renderLines } from '../../nodes/base/node-config.ts';
@@ -282,17 +283,20 @@ export function withOneArmNatFinding(lab: Lab, context: DeriveContext): Lab {
       )
       .some(({ node }) => hasOneArmGateway(lab, service, getNode(lab, node), context)),
   );
-  const [first] = affected;
-  if (!first) return lab;
-  const problem = `NAT within the subnet of ${first.vip} works only if the director is their gateway, as the lab has assumed`;
+  if (affected.length === 0) return lab;
   const advice = `give the servers' folders, or add \`untested: ["${subject}"]\` to the lab file`;
-  const finding: FileFinding = {
-    id: 'files.tested',
-    subject,
-    verdict: 'inconclusive',
-    actual: `${problem}; ${advice}`,
-  };
-  if (getDirectors(lab).some(mayRewriteSource))
-    return { ...lab, expectedMasquerading: { services: affected.map(({ name }) => name), finding } };
-  return { ...lab, findings: [...(lab.findings ?? []), finding] };
+  const expectedMasquerading = affected.map(({ name, protocol, vip, port }) => {
+    const problem = `NAT within the subnet of ${vip} works only if the director is the servers' gateway, as the lab has assumed`;
+    const facts = [toFact('not masqueraded', protocol, vip, port)];
+    const finding = {
+      id: 'files.tested',
+      subject,
+      verdict: 'inconclusive',
+      actual: `${problem}; ${advice}`,
+      facts,
+    } as const;
+    return { service: name, finding };
+  });
+  const pending = { ...lab, expectedMasquerading };
+  return getDirectors(lab).some(mayRewriteSource) ? pending : withMasqueradingFinding(pending);
 }

@@ -91,8 +91,8 @@ export interface Lab {
   /** Set once they have run, and the lab has what they need. */
   readonly scriptObservation?: ScriptObservation;
   readonly findings?: readonly FileFinding[];
-  /** The NAT services that seem to rely on masquerading, and the finding to add if the running lab shows that one lacks it. */
-  readonly expectedMasquerading?: { readonly services: readonly string[]; readonly finding: FileFinding };
+  /** The NAT services that seem to rely on masquerading, each with the finding to add if the running lab shows that it lacks that. */
+  readonly expectedMasquerading?: readonly { readonly service: string; readonly finding: FileFinding }[];
   readonly inventedParts?: readonly InventedPart[];
   readonly proxies?: readonly UserProxy[];
   /** The proxies on blank nodes. They are never observed, and keep the hints from their files. */

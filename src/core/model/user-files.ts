@@ -97,6 +97,8 @@ interface FindingBase {
   /** What `untested` calls it, such as `tcp 10.0.0.100:80` or `script /etc/keepalived/check.sh`. */
   readonly subject: string;
   readonly actual: string;
+  /** What `--since` compares, if the subject stands for several things. */
+  readonly facts?: readonly Fact[];
   /** The node whose files are at fault, if that is known. */
   readonly node?: string;
   /** Set if the lab cannot work as a result, so that the other checks would only repeat this one. */

@@ -136,9 +136,9 @@ function classifyChecks(runs: Versions<VersionRun>, lines: readonly ChangedLine[
       const subject = after.subject.replace(/^\S+ /, '');
       const isUntouched = lines.every((line) => scoreLine(line, subject) === 0);
       if (before?.verdict !== 'inconclusive' || !isStaticCheck(after.id) || !isUntouched) return 'inconclusive';
-      // A check with a confounder has failed, and may have found more than before.
-      const hasNewFailure = after.confounder !== undefined && isWorse(before, after, nodes, servers);
-      return hasNewFailure ? 'inconclusive' : 'known';
+      // A check with a confounder has failed. Like one with facts, it may have found more than before.
+      const isComparable = after.confounder !== undefined || after.facts !== undefined;
+      return isComparable && isWorse(before, after, nodes, servers) ? 'inconclusive' : 'known';
     }
     if (!before) return isInherited(after) ? 'known' : 'failed';
     if (before.verdict === 'failed') return isWorse(before, after, nodes, servers) ? 'failed' : 'known';

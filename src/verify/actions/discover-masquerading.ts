@@ -1,4 +1,5 @@
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import { withMasqueradingFinding } from '../../core/model/findings.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getPrimaryClient, hasAddress } from '../../core/model/lookup.ts';
 import type { VirtualService } from '../../core/model/service.ts';
@@ -19,15 +20,7 @@ const CONNTRACK_SYSCTL = '/proc/sys/net/ipv4/vs/conntrack';
  * The verdict lists this as an assumption.
  */
 export async function discoverMasquerading(executor: LabExecutor, lab: Lab): Promise<Lab> {
-  return checkExpectedMasquerading(await markMasqueradingServices(executor, lab));
-}
-
-/** Adds the finding for the services that need masquerading, unless each of them was seen to have it. */
-export function checkExpectedMasquerading({ expectedMasquerading, ...lab }: Lab): Lab {
-  if (!expectedMasquerading) return lab;
-  const { services, finding } = expectedMasquerading;
-  const isMissing = lab.services.some(({ name, masquerades }) => services.includes(name) && !masquerades);
-  return isMissing ? { ...lab, findings: [...(lab.findings ?? []), finding] } : lab;
+  return withMasqueradingFinding(await markMasqueradingServices(executor, lab));
 }
 
 async function markMasqueradingServices(executor: LabExecutor, lab: Lab): Promise<Lab> {

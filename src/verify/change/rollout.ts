@@ -9,6 +9,7 @@ import {
   type Version,
   type Versions,
 } from '../../core/model/change.ts';
+import { withoutFindings } from '../../core/model/findings.ts';
 import { type InventedPart, isInventedNode } from '../../core/model/invented-parts.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
@@ -138,7 +139,7 @@ export function buildRolloutLab(
   });
   services.sort((a, b) => Number(affected.includes(b.name)) - Number(affected.includes(a.name)));
   const acceptAnyPage = <S extends Service>(service: S): S => ({ ...service, response: {} });
-  const { findings: _, sourceMap: __, caveats: ___, blackBoxServices, ...lab } = withSlowerTimers(labs.old, labs);
+  const { sourceMap: _, caveats: __, blackBoxServices, ...lab } = withoutFindings(withSlowerTimers(labs.old, labs));
   // The comparison has chosen the changed services that are tested in full.
   const { representatives } = runs.old.lab;
   const serviceNames = services.map(({ name }) => name);

@@ -177,16 +177,19 @@ describe('checks', () => {
     });
   });
 
-  it('finds a further mistake in a check that a missing file makes inconclusive in both versions', () => {
-    const withFacts = (facts: readonly string[]) => {
-      const [result] = run('inconclusive').results;
-      const results = [{ ...result, id: 'configuration.clean', confounder: 'the absence of a.conf', facts }];
-      return { lab, results } as unknown as VersionRun;
-    };
-    const old = withFacts(['a']);
-    expect(listKinds(compareChecks({ old, new: old }, []))).toEqual(['note']);
-    expect(listKinds(compareChecks({ old, new: withFacts(['a', 'b']) }, []))).toEqual(['inconclusive']);
-  });
+  it.each(['the absence of a.conf', undefined])(
+    'finds a new fact in a check that stays inconclusive: %s',
+    (confounder) => {
+      const withFacts = (facts: readonly string[]) => {
+        const [result] = run('inconclusive').results;
+        const results = [{ ...result, id: 'configuration.clean', confounder, facts }];
+        return { lab, results } as unknown as VersionRun;
+      };
+      const old = withFacts(['a']);
+      expect(listKinds(compareChecks({ old, new: old }, []))).toEqual(['note']);
+      expect(listKinds(compareChecks({ old, new: withFacts(['a', 'b']) }, []))).toEqual(['inconclusive']);
+    },
+  );
 
   it.each([
     [3000, 9000, '1 worse'],

@@ -183,12 +183,12 @@ const FINDING_EXPECTATIONS: Readonly<Record<FileFinding['id'], string>> = {
 };
 
 export function buildFindingCheck(lab: Lab, finding: FileFinding): Check {
-  const { id, subject, actual, node } = finding;
+  const { id, subject, actual, node, facts } = finding;
   const about = { nodes: [node ?? []].flat(), messages: [actual] };
   const evaluate = (): Evaluation =>
     finding.verdict === 'warning'
       ? markUnprotected({ verdict: 'failed', actual: 'no step shows this' }, finding.warning, { lab })
-      : { verdict: finding.verdict, actual, ...(finding.verdict === 'failed' && { about, facts: finding.facts }) };
+      : { verdict: finding.verdict, actual, ...(facts && { facts }), ...(finding.verdict === 'failed' && { about }) };
   return { id, subject, expected: FINDING_EXPECTATIONS[id], evaluate };
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkExpectedMasquerading } from '../../../../src/verify/actions/discover-masquerading.ts';
+import { withMasqueradingFinding, withoutFindings } from '../../../../src/core/model/findings.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 
 const SUBJECT = 'gateway of the servers';
@@ -48,7 +48,17 @@ it.each([
 ])('lets the running lab decide about a rule that may masquerade: %s', (masquerades, subjects) => {
   const { lab } = importFixture({ rules: renderRules('10.0.0.21'), 'rules.v4': MASQUERADE });
   const observed = { ...lab, services: lab.services.map((service) => ({ ...service, masquerades })) };
-  expect(checkExpectedMasquerading(observed).findings?.map(({ subject }) => subject)).toEqual(subjects);
+  expect(withMasqueradingFinding(observed).findings?.map(({ subject }) => subject)).toEqual(subjects);
+  expect(withMasqueradingFinding(withoutFindings(observed)).findings).toBeUndefined();
+});
+
+it('names only the service that is not masqueraded', () => {
+  const rules = renderRules('10.0.0.21') + renderRules('10.0.0.22').replaceAll('10.0.0.100', '10.0.0.101');
+  const { lab } = importFixture({ rules, 'rules.v4': MASQUERADE });
+  const services = lab.services.map((service) => ({ ...service, masquerades: service.vip === '10.0.0.100' }));
+  expect(withMasqueradingFinding({ ...lab, services }).findings).toMatchObject([
+    { actual: expect.stringContaining('10.0.0.101'), facts: ['not masqueraded tcp 10.0.0.101 80'] },
+  ]);
 });
 
 it('does not take a comment for masquerading', () => {

@@ -374,7 +374,7 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect(lab.services[1]?.entry).toBeDefined();
     expect(warnings).toEqual([
       ...Array(2).fill(expect.stringContaining('10.0.0.3 is set up for NAT')),
-      expect.stringContaining('the NAT servers are in the subnet of 10.0.0.100'),
+      expect.stringContaining('NAT within the subnet of 10.0.0.100'),
     ]);
   });
 
