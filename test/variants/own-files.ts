@@ -337,7 +337,7 @@ const FIREWALL_CASES: readonly Case[] = [
     live: true,
     files: renderOneArmNat('172.17.0.0/16'),
     code: 3,
-    stdout: /gateway of the servers: NAT within/,
+    stdout: /inconclusive files\.tested gateway of the servers/,
   },
   {
     title: "the firewall is refused at boot if it names keepalived's interface",
