@@ -33,7 +33,8 @@ it('tests a running lab against the files on disk, by path, by name and from the
   for (const argument of [path, NAME])
     expect(await runLab(['test', argument])).toMatchObject({
       code: 2,
-      stdout: '',
+      // A log gets this line after a second of silence, which depends on the machine's load.
+      stdout: expect.stringMatching(/^(running the test\n)?$/),
       stderr: expect.stringMatching(/node client has changed \(motd\)\n.*nothing was tested.*lab up/),
     });
   await expect(lab.test()).rejects.toMatchObject({ reason: 'stale-lab' });
