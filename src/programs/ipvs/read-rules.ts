@@ -39,9 +39,10 @@ import { resolveServerName } from './host-names.ts';
 import { findUsageError, parseRuleOptions, type RuleOptions, usesDpvsOption } from './options.ts';
 import { findTypographicDash, noteCarriageReturns, reportSyntaxError } from './pasted-text.ts';
 import { type FailedCommand, NO_SERVER_ADDRESS, NO_SUCH_SERVICE, noteFailedCommands, ZERO_PORT } from './refusals.ts';
+import { callsOwnFunction, findUncalledFunction } from './script-functions.ts';
 import { listEffectiveLines, readScriptSetup } from './script-setup.ts';
 import { readTimeouts, setsTimeouts } from './timeouts.ts';
-import { callsOwnFunction, hasStopBranch, resolveArguments, type ScriptLine, TRACES } from './trace.ts';
+import { hasStopBranch, resolveArguments, type ScriptLine, TRACES } from './trace.ts';
 
 /** Returns the words after `dpip`, without flags, or undefined for another command. */
 function parseDpipCommand(command: string): readonly string[] | undefined {
@@ -146,6 +147,20 @@ export function needsTrace(text: string, args: readonly string[]): boolean {
   return needsShell && !TRACES.read([text, ...args]);
 }
 
+/** The rules of such a function are tested, because another script may call it. They prove nothing about this one. */
+function noteUncalledFunctions(script: string, rules: readonly Rule[], notes: ImportNotes): void {
+  if (!isShellScript(script)) return;
+  const services = rules.filter(({ options }) => 'add-service' in options);
+  const uncalled = services.flatMap(({ location }) => {
+    const name = findUncalledFunction(script, location.line);
+    return name === undefined ? [] : { name, location };
+  });
+  for (const { name, location } of uniqueBy(uncalled, (one) => one.name)) {
+    const text = `the lab has the rules of the function ${name}, but the script never calls it`;
+    notes.omit(location, text, undefined, `call ${name}, or give the files that the script leaves on a director`);
+  }
+}
+
 /** Returns the commands that a script was seen to run, or else those that its text suggests. */
 function readRules(file: string, text: string, args: readonly string[], notes: ImportNotes): readonly Rule[] {
   const written = parseRules(file, normalizeRuleLines(text));
@@ -153,6 +168,7 @@ function readRules(file: string, text: string, args: readonly string[], notes: I
   if (!trace) {
     if (args.length > 0)
       notes.addFileError(file, `this script has not run to its end with "${args.join(' ')}"; \`lab test\` runs it`);
+    noteUncalledFunctions(text, written, notes);
     return written;
   }
   const traced = parseRules(file, trace);

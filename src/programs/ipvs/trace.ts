@@ -20,12 +20,6 @@ export function hasStopBranch(script: string): boolean {
   return /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(script);
 }
 
-/** Returns whether a command calls a function of its script. A trace has the commands of that function too. */
-export function callsOwnFunction(command: string, script: string): boolean {
-  const definitions = script.matchAll(/^\s*(?:function\s+([\w-]+)|([\w-]+)\s*\(\))/gm);
-  return [...definitions].some(([, declared, name = declared]) => name === command.split(' ')[0]);
-}
-
 /** Returns the arguments with which a script runs. */
 export function resolveArguments(script: string, given: readonly string[]): readonly string[] {
   return given.length === 0 && hasStopBranch(script) ? ['start'] : given;

@@ -23,3 +23,30 @@ it('tests the rules before a syntax error, and fails', () => {
   expect(lab.nodes.flatMap(({ files }) => Object.keys(files))).not.toContain(RULES_SCRIPT);
   expect(warnings.join()).not.toContain('ignored');
 });
+
+const TWO_FUNCTIONS = `#!/bin/bash
+# use_direct_routing is an alternative
+use_direct_routing() {
+  ipvsadm -A -t 192.0.2.100:80
+  ipvsadm -a -t 192.0.2.100:80 -r 192.0.2.21
+}
+use_keepalived() {
+  systemctl restart keepalived
+}
+`;
+
+it('cannot pass with the rules of a function that the script never calls', () => {
+  const { lab } = importFixture({ 'lvs.sh': `${TWO_FUNCTIONS}use_keepalived\n` });
+  expect(lab.findings).toMatchObject([
+    {
+      subject: 'line lvs.sh:4',
+      verdict: 'inconclusive',
+      actual: expect.stringContaining('the function use_direct_routing, but the script never calls it'),
+    },
+  ]);
+});
+
+it.each(['use_direct_routing', '"$@"', 'use_$1', 'case $1 in\n  use_*) $1 ;;\nesac'])(
+  'accepts the rules of a function that %j can call',
+  (call) => expect(importFixture({ 'lvs.sh': `${TWO_FUNCTIONS}${call}\n` }).lab.findings ?? []).toEqual([]),
+);
