@@ -1,5 +1,6 @@
 // Many clusters give each director a page that names it, so that a failover can be seen in a browser.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -21,6 +22,9 @@ export function computePageDigest(text: string): number {
 /** A browser does not show these, and a class such as `btn-primary` names no role. */
 const MARKUP = /<(script|style)\b.*?<\/\1>|<!--.*?-->|<[^>]*>/gis;
 
+/** The parts of the markup that change what a page does: its scripts, and the targets of its links, images and forms. */
+const BEHAVIOUR = /<script\b.*?<\/script>|\b(href|src|action)\s*=\s*("[^"]*"|'[^']*'|[^\s>]+)/gis;
+
 /** Matches a label as a whole word. The host web-1 may call itself "Web 1" or "web1". */
 function createLabelPattern(label: string): RegExp {
   const parts = label.split(/[_-]|(?<=[a-z])(?=\d)/i).map((part) => RegExp.escape(part));
@@ -32,26 +36,45 @@ interface HostPage {
   readonly digest: number;
   /** The roles, and the name and addresses of its host, that the page shows. */
   readonly labels: readonly string[];
-  /** What a browser shows. */
-  readonly text: string;
+  /** The numbers by which its host may be known. Unlike a label, a number does not show that a page is about its host. */
+  readonly hostNumbers: readonly string[];
+  /** What a browser shows, followed by its scripts and links. */
+  readonly content: string;
 }
 
-function listHostPages(node: LabNode): readonly HostPage[] {
+/** Returns a director's position, the numbers in its name and its priorities, as in "Server 2, priority 90". */
+function listHostNumbers(lab: Lab, node: LabNode): readonly string[] {
+  const position = getDirectors(lab).indexOf(node) + 1;
+  const members = lab.vrrp.flatMap(({ members }) => members).filter((member) => member.node === node.name);
+  const priorities = members.map(({ configuredPriority }) => configuredPriority);
+  return [position, ...(node.name.match(/\d+/g) ?? []), ...priorities].map((number) => String(Number(number)));
+}
+
+function listHostPages(lab: Lab, node: LabNode): readonly HostPage[] {
   const candidates = [...ROLES, node.name, ...getNodeAddresses(node)];
+  const hostNumbers = listHostNumbers(lab, node);
   const pages = Object.entries(node.files).filter(([path]) => PAGE_PATH.test(path));
   return pages.map(([path, file]) => {
     const source = readFileText(file);
     const text = source.replaceAll(MARKUP, ' ');
     const labels = candidates.filter((label) => createLabelPattern(label).test(text));
-    return { path, digest: computePageDigest(source), labels, text };
+    const content = [text, ...(source.match(BEHAVIOUR) ?? [])].join(' ');
+    return { path, digest: computePageDigest(source), labels, hostNumbers, content };
   });
 }
 
-const listDirectorPages = memoize((lab: Lab) => getDirectors(lab).flatMap(listHostPages));
+const listDirectorPages = memoize((lab: Lab) => getDirectors(lab).flatMap((node) => listHostPages(lab, node)));
 
-function computeUnlabelledDigest({ text }: HostPage, labels: readonly string[]): number {
-  const unlabelled = labels.reduce((rest, label) => rest.replaceAll(createLabelPattern(label), ' '), text);
-  return computePageDigest(unlabelled.toLowerCase());
+/** The lab may have invented a director's address, so any address on a page may be that of its host. */
+const IPV4_ADDRESS = /\b\d+(\.\d+){3}\b/g;
+
+/** Returns the words and numbers of a page, except those that identify one of the hosts. */
+function listCommonWords({ content }: HostPage, pages: readonly HostPage[]): readonly string[] {
+  const labels = pages.flatMap((page) => page.labels);
+  const hostNumbers = pages.flatMap((page) => page.hostNumbers);
+  const unlabelled = labels.reduce((rest, label) => rest.replaceAll(createLabelPattern(label), ' '), content);
+  const words = unlabelled.replaceAll(IPV4_ADDRESS, ' ').match(/\p{L}+|\d+/gu) ?? [];
+  return words.filter((word) => !hostNumbers.includes(String(Number(word)))).map((word) => word.toLowerCase());
 }
 
 /** Returns whether two pages differ only in labels. Any other difference may be that of an outdated page. */
@@ -59,9 +82,9 @@ function areLabelledVersions(first: HostPage, second: HostPage): boolean {
   // A word that both versions have, as in "online backup", does not tell the hosts apart.
   const hasOwnLabel = (page: HostPage, other: HostPage) => page.labels.some((label) => !other.labels.includes(label));
   const areLabelled = hasOwnLabel(first, second) && hasOwnLabel(second, first);
-  const labels = [...first.labels, ...second.labels];
-  const haveSameText = computeUnlabelledDigest(first, labels) === computeUnlabelledDigest(second, labels);
-  return first.path === second.path && areLabelled && haveSameText;
+  const pages = [first, second];
+  const haveSameContent = isDeepStrictEqual(listCommonWords(first, pages), listCommonWords(second, pages));
+  return first.path === second.path && areLabelled && haveSameContent;
 }
 
 /** Returns whether a response is one director's version of a page that another has sent, and differs only in the host or role that it names. */
