@@ -149,13 +149,18 @@ export function findAddressClaims(packets: readonly Packet[], addresses: readonl
 /** Linux repeats a request for an unresolved address once a second (retrans_time_ms in arp(7)). */
 const ADDRESS_RESOLUTION_RETRY_MS = 1000;
 
+/** Returns what a member's keepalived calls an instance. */
+function getInstanceName(vrrp: VrrpInstance, node: string): string {
+  return vrrp.members.find((member) => member.node === node)?.instanceName ?? vrrp.name;
+}
+
 /**
  * Returns the state of an instance according to what the running keepalived had logged by `timeUs`: MASTER, BACKUP or
  * FAULT. Undefined if keepalived does not run, or has logged none.
  */
 export function findLoggedState(recording: Recording, vrrp: VrrpInstance, node: string, timeUs = recording.nowUs) {
   const lines = recording.logs(node, findKeepalivedLaunchUs(recording, node, 0)).filter((l) => l.timeUs <= timeUs);
-  const name = vrrp.members.find((m) => m.node === node)?.instanceName ?? vrrp.name;
+  const name = getInstanceName(vrrp, node);
   const isExit = (text: string) => text.startsWith('keepalived: ended ');
   const isState = (text: string) => text.includes(`(${name})`) && /[Ee]ntering \w+ (STATE|state)/.test(text);
   // keepalived logs the removal after it has left the MASTER state, and does not always name the new one.
@@ -177,7 +182,7 @@ const ANNOUNCEMENT = /\) Sending\/queueing (?:gratuitous ARPs|Unsolicited Neighb
  * that includes those of `virtual_ipaddress_excluded`.
  */
 export function listAnnouncedAddresses(recording: Recording, vrrp: VrrpInstance, node: string): readonly string[] {
-  const name = vrrp.members.find((member) => member.node === node)?.instanceName ?? vrrp.name;
+  const name = getInstanceName(vrrp, node);
   const log = recording.logs(node).map(({ text }) => text);
   const loadIndex = log.findLastIndex((text) => /Starting Keepalived|: Reloading\b/.test(text));
   const own = log.slice(loadIndex + 1).filter((text) => text.includes(`(${name})`));
@@ -201,6 +206,23 @@ function getUnresolvedAddress(packet: Packet): string | undefined {
   const isRequest =
     (packet.kind === 'arp' && packet.op === 'request') || (packet.kind === 'neighbour' && packet.op === 'solicitation');
   return isRequest && /^(ff|33):/.test(packet.dstMac) ? packet.target : undefined;
+}
+
+/**
+ * Returns when a new master sent the advert that its first packet stands for. If the kernel was already resolving the peer
+ * for another instance, the advert causes no request of its own, and only the log shows when it was queued.
+ */
+export function findFirstAdvertTimeUs(recording: Recording, vrrp: VrrpInstance, node: string, first: Packet): number {
+  const address = getUnresolvedAddress(first);
+  if (!address) return first.timeUs;
+  const startUs = first.timeUs - 1000 * (ADDRESS_RESOLUTION_RETRY_MS + JITTER_MS);
+  const isEarlierRequest = (packet: Packet) =>
+    packet.timeUs < first.timeUs && packet.srcMac === first.srcMac && getUnresolvedAddress(packet) === address;
+  const previous = recording.packets({ startUs }, 'control').findLast(isEarlierRequest);
+  if (!previous) return first.timeUs;
+  const promotion = `(${getInstanceName(vrrp, node)}) Entering MASTER STATE`;
+  const logged = recording.logs(node, previous.timeUs).find(({ text }) => text.includes(promotion));
+  return Math.min(first.timeUs, logged?.timeUs ?? first.timeUs);
 }
 
 /** journald notifies its readers at most this long after a line (POST_CHANGE_TIMER_INTERVAL_USEC in systemd's journald). */

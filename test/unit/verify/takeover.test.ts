@@ -184,6 +184,20 @@ describe('failover.master', () => {
   });
 
   it.each([
+    [4005, 'passed'],
+    [4300, 'failed'],
+    [3800, 'failed'],
+  ])('times a takeover by its log at %i ms if the dead peer is already being resolved: %s', (loggedMs, verdict) => {
+    const unicast = createCase('kill:lb1', ', unicast: true');
+    const requests = [3550, 4550, 5550, 6550].map((ms) =>
+      arpPacket(ms, { srcMac: mac('lb2'), dstMac: 'ff:ff:ff:ff:ff:ff', target: '10.0.0.11' }),
+    );
+    const entries = [log('lb2', '(VI) Entering MASTER STATE', loggedMs)];
+    const recording = record(unicast, [adverts('lb1', 500), requests], entries);
+    expect(summarize(buildTransitionChecks(unicast)[0], recording)).toMatch(`${verdict}: first advert from lb2`);
+  });
+
+  it.each([
     [true, 'passed'],
     [false, 'failed'],
   ])('waits for the journal only if the new master is a blank node: %s', (isBlank, verdict) => {

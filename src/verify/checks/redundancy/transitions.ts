@@ -29,6 +29,7 @@ import { createRestartWaitAction } from '../../actions/prepare-fault.ts';
 import { readChange } from '../../actions/settle.ts';
 import {
   advertLifetimeMs,
+  findFirstAdvertTimeUs,
   findMasterPeriods,
   findRecentSenders,
   getCurrentMasters,
@@ -273,9 +274,10 @@ function evaluateTakeover(
   if (!first || !master)
     return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
   const rival = senders.find((s) => s !== master);
-  const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, vrrp, master.node, first.timeUs);
+  const advertUs = findFirstAdvertTimeUs(recording, vrrp, master.node, first);
+  const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, vrrp, master.node, advertUs);
   const result = {
-    ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, describeFirstAdvert(vrrp, master)),
+    ...evaluateTimer(recording, { ...timer, errorMs }, advertUs, describeFirstAdvert(vrrp, master)),
     ...citeFrames([first, ...senders.map((s) => s.packet)]),
   };
   if (result.verdict === 'failed') return result;
