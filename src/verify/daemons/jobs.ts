@@ -12,7 +12,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { StandIn } from '../../core/model/user-files.ts';
-import { getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { formatEndpoint, getHostPrefix, isLoopback, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { attempt } from '../../core/util/safe-read.ts';
 import { shellCommand } from '../../core/util/shell.ts';
@@ -50,6 +50,14 @@ function withdraws(command: string): boolean {
   return classifyCommands([command]).withdraws || STOPS_KEEPALIVED.test(command);
 }
 
+/** Describes the failure of a run's last request. One to the job's own director needs no Internet. */
+export function describeFailedRequest({ contacts }: Pick<ScriptRun, 'contacts'>): string {
+  const contact = contacts.at(-1);
+  const address = parseAddress(contact?.address ?? '');
+  if (!contact?.port || !address || !isLoopback(address)) return 'fails in the lab, which has no Internet';
+  return `fails in the lab when it sends a request to ${formatEndpoint(contact.address, contact.port)}`;
+}
+
 /** Returns why a run does not show a job that is content with its director. */
 function explainFailure(run: ScriptRun, source: string): string | undefined {
   const missing = listMissingPrograms(run, source)[0] ?? findMissingModule(run);
@@ -67,8 +75,7 @@ function explainFailure(run: ScriptRun, source: string): string | undefined {
   const request = run.commands.findLast(
     ({ argv: [program = ''], exitCode }) => CLIENT.test(program) && exitCode !== undefined,
   );
-  if (decision === undefined && request?.exitCode)
-    return `\`${request.argv[0]}\` fails in the lab, which has no Internet`;
+  if (decision === undefined && request?.exitCode) return `\`${request.argv[0]}\` ${describeFailedRequest(run)}`;
   const hasFailed = run.exitCode !== 0 && run.exitCode !== STILL_RUNNING_CODE;
   return hasFailed ? `it exits with ${run.exitCode} in the lab${run.stderr && ` (${run.stderr})`}` : undefined;
 }
