@@ -22,9 +22,12 @@ const DEFAULT_LIMITS: readonly (readonly [name: RegExp, value: number])[] = [
 const THROUGHPUT_SETTING =
   /^-?net[./]core[./](default_qdisc|netdev_budget_usecs|dev_weight|busy_(poll|read)|rps_sock_flow_entries|bpf_jit_\w+)\s*=/;
 
+/** The lab's links are never congested, and a network namespace may only choose an algorithm that the host allows. */
+const CONGESTION_CONTROL_SETTING = /^-?net[./]ipv4[./]tcp_(allowed_)?congestion_control\s*=/;
+
 /** Returns whether a line of sysctl.conf(5) only tunes the whole kernel for heavy load. */
 export function tunesForLoad(line: string): boolean {
-  return THROUGHPUT_SETTING.test(line) || raisesGlobalLimit(line);
+  return THROUGHPUT_SETTING.test(line) || CONGESTION_CONTROL_SETTING.test(line) || raisesGlobalLimit(line);
 }
 
 /** Returns whether a line sets a shared limit to its default or more. */

@@ -173,6 +173,7 @@ describe('a folder for each host', () => {
     ['net.core.rmem_max=2500000', true],
     ['net/netfilter/nf_conntrack_max = 1048576', true],
     ['net.core.default_qdisc = fq', true],
+    ['net.ipv4.tcp_congestion_control = bbr', true],
     ['net.core.rmem_max=4096', false],
   ])('shares a kernel only if %s tunes it for load', (line, isRaised) => {
     const lab = load({ ...DR_HOSTS, 'web1/etc/sysctl.d/tuning.conf': `${line}\n` });
