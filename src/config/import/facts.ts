@@ -1,5 +1,6 @@
 import { type Address, getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { describeImportLimit, IMPORT_LIMITS } from '../../programs/common/files.ts';
+import { substituteConstants } from '../../programs/ipvs/commands.ts';
 import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
 
 /** The packets that a cluster's firewall rules mark. */
@@ -72,7 +73,7 @@ function parseMarkRule(line: string) {
 
 /** What a rule that sets a mark suggests about its packets. It may have further conditions. */
 export interface MarkHint {
-  /** Undefined if the rule computes it, or takes it from a variable or a map. */
+  /** Undefined if the rule computes it, or takes it from a map or from a variable without a literal value. */
   readonly mark: number | undefined;
   /** Addresses and networks. */
   readonly destinations: readonly string[];
@@ -85,7 +86,8 @@ export interface MarkHint {
 
 export function listMarkHints(text: string): readonly MarkHint[] {
   let nftChain: string | undefined;
-  const rules = text.split('\n').map((line) => {
+  const lines = substituteConstants(text.split('\n').map((line, i) => ({ line: i + 1, text: line.trim() })));
+  const rules = lines.map(({ text: line }) => {
     nftChain = /^\s*chain (\S+)/.exec(line)?.[1] ?? nftChain;
     const chain = /(?:^| )-[AI] (\S+)/.exec(line)?.[1] ?? nftChain;
     const target = /\s(?:-[jg]|jump|goto) (\S+)/.exec(line)?.[1];

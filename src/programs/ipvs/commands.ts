@@ -10,7 +10,7 @@ import type { ScriptLine } from './trace.ts';
 const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
 
 /** Substitutes the variables that have a literal value, and drops their assignments. Anything else needs the script's trace. */
-function substituteConstants(script: readonly ScriptLine[]): readonly ScriptLine[] {
+export function substituteConstants(script: readonly ScriptLine[]): readonly ScriptLine[] {
   const values = new Map<string, string>();
   return script.flatMap(({ line, text: original }) => {
     const text = original

@@ -74,6 +74,10 @@ describe('a rule that the reader does not understand', () => {
     [toNft('ip daddr @vips udp dport 5000 meta mark set 7'), 'udp 10.0.0.100:5000'],
     ['-A PREROUTING -d 10.0.0.101 -j mail\n-A mail -p tcp --dport 25 -j MARK --set-mark 7\n', 'tcp 10.0.0.101:25'],
     ['-A PREROUTING -d 10.0.0.0/24 -p tcp --dport 8080 -j MARK --set-mark 7\n', 'tcp 10.0.0.100:8080'],
+    [
+      '#!/bin/sh\nIP="10.0.0.101"\nFIRST=5000\nID=7\niptables -t mangle -A PREROUTING -d $IP -p udp --dport $FIRST:6000 -j MARK --set-mark $ID\n',
+      'udp 10.0.0.101:5000',
+    ],
   ])('is tried with the packets that %j suggests', (rules, endpoint) => {
     expect(importedServices(rules, conf)).toEqual([`${endpoint} ${ENTRY}`]);
   });
