@@ -1,6 +1,6 @@
 import { type Address, getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { describeImportLimit, IMPORT_LIMITS } from '../../programs/common/files.ts';
-import { substituteConstants } from '../../programs/ipvs/commands.ts';
+import { substituteConstants } from '../../programs/common/shell-constants.ts';
 import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
 
 /** The packets that a cluster's firewall rules mark. */

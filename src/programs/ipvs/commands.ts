@@ -2,31 +2,9 @@
 
 import { modes } from '../../core/modes/index.ts';
 import { stripShellComments } from '../../core/util/shell.ts';
-import { IMPORT_LIMITS } from '../common/files.ts';
+import { substituteConstants } from '../common/shell-constants.ts';
 import { findModeByMethodName, getForwardingMethod } from '../drivers/methods.ts';
 import type { ScriptLine } from './trace.ts';
-
-/** An assignment of a literal, which has spaces only if it is quoted. */
-const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
-
-/** Substitutes the variables that have a literal value, and drops their assignments. Anything else needs the script's trace. */
-export function substituteConstants(script: readonly ScriptLine[]): readonly ScriptLine[] {
-  const values = new Map<string, string>();
-  return script.flatMap(({ line, text: original }) => {
-    const text = original
-      .replace(/^do(\s+|$)/, '')
-      .replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, plain, braced) => values.get(plain ?? braced) ?? match)
-      .slice(0, IMPORT_LIMITS.line);
-    const [, name, ...value] = ASSIGNMENT.exec(text) ?? [];
-    if (name !== undefined) {
-      values.set(name, value.join(''));
-      return [];
-    }
-    const [, assigned, loopVariable] = /^(\w+)=|^for\s+(\w+)/.exec(text) ?? [];
-    values.delete(assigned ?? loopVariable ?? '');
-    return { line, text };
-  });
-}
 
 /** A shell prompt in a pasted transcript. */
 const PROMPT = /^(?:(?:\[[^\]]*\]|[\w-]+@[\w.-]+(?::\S*)?)\s?)?[$#]\s?/;

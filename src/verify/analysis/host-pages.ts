@@ -1,6 +1,5 @@
 // Many clusters give each director a page that names it, so that a failover can be seen in a browser.
 
-import { isDeepStrictEqual } from 'node:util';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -83,7 +82,7 @@ function areLabelledVersions(first: HostPage, second: HostPage): boolean {
   const hasOwnLabel = (page: HostPage, other: HostPage) => page.labels.some((label) => !other.labels.includes(label));
   const areLabelled = hasOwnLabel(first, second) && hasOwnLabel(second, first);
   const pages = [first, second];
-  const haveSameContent = isDeepStrictEqual(listCommonWords(first, pages), listCommonWords(second, pages));
+  const haveSameContent = listCommonWords(first, pages).join() === listCommonWords(second, pages).join();
   return first.path === second.path && areLabelled && haveSameContent;
 }
 

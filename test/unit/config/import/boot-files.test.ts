@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../../src/core/model/lookup.ts';
 import { readFileText } from '../../../../src/nodes/base/node-config.ts';
-import { buildTraceCommand, callsOwnFunction } from '../../../../src/programs/ipvs/trace.ts';
+import { callsOwnFunction } from '../../../../src/programs/ipvs/script-functions.ts';
+import { buildTraceCommand } from '../../../../src/programs/ipvs/trace.ts';
 import { explainReplacedAlias } from '../../../../src/verify/diagnosis/aliases.ts';
 import { findSuspectedPart } from '../../../../src/verify/diagnosis/invented-cause.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
