@@ -37,8 +37,10 @@ interface HostPage {
   readonly labels: readonly string[];
   /** The numbers by which its host may be known. Unlike a label, a number does not show that a page is about its host. */
   readonly hostNumbers: readonly string[];
-  /** What a browser shows, followed by its scripts and links. */
-  readonly content: string;
+  /** What a browser shows. */
+  readonly text: string;
+  /** Its scripts and links. No part of them counts as a label. */
+  readonly behaviour: string;
 }
 
 /** Returns a director's position, the numbers in its name and its priorities, as in "Server 2, priority 90". */
@@ -57,8 +59,8 @@ function listHostPages(lab: Lab, node: LabNode): readonly HostPage[] {
     const source = readFileText(file);
     const text = source.replaceAll(MARKUP, ' ');
     const labels = candidates.filter((label) => createLabelPattern(label).test(text));
-    const content = [text, ...(source.match(BEHAVIOUR) ?? [])].join(' ');
-    return { path, digest: computePageDigest(source), labels, hostNumbers, content };
+    const behaviour = (source.match(BEHAVIOUR) ?? []).join(' ');
+    return { path, digest: computePageDigest(source), labels, hostNumbers, text, behaviour };
   });
 }
 
@@ -68,10 +70,10 @@ const listDirectorPages = memoize((lab: Lab) => getDirectors(lab).flatMap((node)
 const IPV4_ADDRESS = /\b\d+(\.\d+){3}\b/g;
 
 /** Returns the words and numbers of a page, except those that identify one of the hosts. */
-function listCommonWords({ content }: HostPage, pages: readonly HostPage[]): readonly string[] {
+function listUnlabelledWords({ text }: HostPage, pages: readonly HostPage[]): readonly string[] {
   const labels = pages.flatMap((page) => page.labels);
   const hostNumbers = pages.flatMap((page) => page.hostNumbers);
-  const unlabelled = labels.reduce((rest, label) => rest.replaceAll(createLabelPattern(label), ' '), content);
+  const unlabelled = labels.reduce((rest, label) => rest.replaceAll(createLabelPattern(label), ' '), text);
   const words = unlabelled.replaceAll(IPV4_ADDRESS, ' ').match(/\p{L}+|\d+/gu) ?? [];
   return words.filter((word) => !hostNumbers.includes(String(Number(word)))).map((word) => word.toLowerCase());
 }
@@ -82,8 +84,8 @@ function areLabelledVersions(first: HostPage, second: HostPage): boolean {
   const hasOwnLabel = (page: HostPage, other: HostPage) => page.labels.some((label) => !other.labels.includes(label));
   const areLabelled = hasOwnLabel(first, second) && hasOwnLabel(second, first);
   const pages = [first, second];
-  const haveSameContent = listCommonWords(first, pages).join() === listCommonWords(second, pages).join();
-  return first.path === second.path && areLabelled && haveSameContent;
+  const haveSameText = listUnlabelledWords(first, pages).join() === listUnlabelledWords(second, pages).join();
+  return first.path === second.path && areLabelled && haveSameText && first.behaviour === second.behaviour;
 }
 
 /** Returns whether a response is one director's version of a page that another has sent, and differs only in the host or role that it names. */

@@ -34,6 +34,8 @@ it.each([
   ['<a href="/shop">left</a>', '<a href="/store">right</a>', 'index.html', false],
   ['<script src="app-7.js"></script>left', '<script src="app-6.js"></script>right', 'index.html', false],
   ['<script>pay()</script>left', '<script>abort()</script>right', 'index.html', false],
+  ['<script src="app-2.js"></script>left', '<script src="app-1.js"></script>right', 'index.html', false],
+  ['<a href="http://192.0.2.7/">left</a>', '<a href="http://192.0.2.8/">right</a>', 'index.html', false],
   ['5 euros. Served by left', '9 euros. Served by right', 'index.html', false],
   ['Winter sale. Served by left', 'Summer sale. Served by right', 'index.html', false],
   ['This is LEFT', 'It works', 'index.html', false],
